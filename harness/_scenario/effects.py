@@ -85,6 +85,8 @@ class EffectLog:
         self._faults, self._problems, self._earlier_faults = {}, {}, len(self._list_fired())
         try:
             yield
-            assert self.list_problems(), "expected a fault or a deletion without an effect, but the block had none"
+            requests = ", ".join([*map(str, self._faults), *self._problems])
+            actual = f"these had an effect: {requests}" if requests else "the block had none"
+            assert self.list_problems(), f"expected a fault or a deletion without an effect, but {actual}"
         finally:
             self._faults, self._problems, self._earlier_faults = outer

@@ -13,9 +13,13 @@ class FaultHistory:
         self._endings: dict[str, set[FaultKind]] = {}
         """The fault kinds that must still be injected on each host to end its lasting faults."""
         self._damaged: set[str] = set()
+        self._kubelet_faults: set[str] = set()
 
     def record(self, at: float, kind: FaultKind, hosts: Iterable[str]) -> None:
         """Record a fault that had an effect. HEAL names no host, and ends the network faults of all."""
+        if kind in (FaultKind.KUBELET_STOP, FaultKind.KUBELET_START):
+            self._kubelet_faults.update(hosts)
+            return
         if kind is FaultKind.HEAL:
             hosts = [host for host, endings in self._endings.items() if kind in endings]
         for host in hosts:
@@ -31,6 +35,10 @@ class FaultHistory:
     def list_times(self, host: str) -> list[float]:
         """Return the times at which a fault on ``host`` started or ended, in order."""
         return self._times.get(host, [])
+
+    def has_only_kubelet_faults(self, host: str) -> bool:
+        """Return whether only the kubelet of ``host`` was affected. That stops no server, so it explains no outage."""
+        return host in self._kubelet_faults and host not in self._times
 
     def is_active(self, host: str) -> bool:
         """Return whether ``host`` has a lasting fault that has not been ended.

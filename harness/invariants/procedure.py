@@ -9,6 +9,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberSta
 from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster._runs.quorum import QuorumSample, sample_from_view
 from harness.cluster._runs.symptom import with_symptom
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
@@ -286,6 +287,8 @@ class WorstMargin(Invariant):
 
     def _is_faulty(self, host: str, at: float) -> bool:
         context = self.context
+        if context.fault_history.has_only_kubelet_faults(host) and host not in self._initially_down:
+            return False
         has_started = any(start <= at for start in context.fault_history.list_times(host))
         # On a real backend, a poll can see the effect of a fault before the lab has recorded it.
         if context.ordered and host in context.awaiting_fault and not has_started:
@@ -642,7 +645,10 @@ class SameMembers(Invariant):
             statuses = {host_of(status.address): status for _, status in end.view.statuses(database)}
             for host in expected:
                 if (status := statuses.get(host)) is None:
-                    yield with_symptom(f"{database} server at {host} is not responding", "unresponsive", host)
+                    text = f"{database} server at {host} is not responding"
+                    if host in find_unqueried_voters(end.view, database):
+                        text = f"{database} server at {host} still votes, but cannot be queried; check its kubelet"
+                    yield with_symptom(text, "unresponsive", host)
                     continue
                 if (configured := sorted(host_of(server.address) for server in status.servers)) != expected:
                     text = (

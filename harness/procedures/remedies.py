@@ -29,6 +29,7 @@ from harness.procedures.advice_tags import (
 )
 from harness.procedures.diagnosis import advice_commands, node_lists
 from harness.procedures.diagnosis._failing_pods import explain_failure
+from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart, find_voter_without_kubelet
 from harness.procedures.diagnosis._reverted_advice import advise_on_reverted_change
 from harness.procedures.diagnosis.conditions import access, stale_input
 from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
@@ -211,6 +212,9 @@ class RemedyFinder:
             return check
         remedy = self._suggest_fix(check)
         starts_nodes = remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
+        if starts_nodes and (node := find_voter_without_kubelet(self._original_view, check.hosts)) is not None:
+            todo, commands = advise_kubelet_restart(self._original_view, node)  # That machine is already running.
+            return replace(check, todo=todo, commands=commands)
         if starts_nodes:
             remedy = pause_before_start(self._original_view, remedy)
         if starts_nodes or remedy.starts_pod:

@@ -305,6 +305,19 @@ def leave_files_on_unreachable_node(lab, is_exempt):
     return {violation.invariant for violation in outcome.monitor.at_end(end)}
 
 
+def delete_pods_without_kubelets(lab, is_exempt):
+    with lab.observe() as run:
+        lab.inject(FaultKind.KUBELET_STOP, B, C)
+        if is_exempt:
+            lab.inject(FaultKind.CRASH, B, C)
+        for node in (B, C):
+            lab.delete_pod_on(node)
+        lab.cluster.sleep(60)
+        lab.inject(FaultKind.KUBELET_START, B, C)
+        lab.cluster.sleep(60)
+    return list_violated_during_run(run.outcome)
+
+
 def lose_new_member(lab, is_exempt):
     plan = procedures.guarded.add(lab.cluster.view(), SPARE)
     fault = create_step(partial(lab.inject, FaultKind.NODE_DOWN, SPARE)), steps.Sleep(170 if is_exempt else 190)
@@ -389,6 +402,7 @@ ROWS = (
         pin_context("forgiven", frozenset),
         {
             "faulty node": ("P2", partial(lose_quorum_after_crash, crashed=(C,), stopped=(B, C))),
+            "stopped kubelets": ("P2", delete_pods_without_kubelets),
             "after outage": ("P2", partial(lose_quorum_after_crash, crashed=(B, C), stopped=(A, B, C))),
         },
     ),

@@ -14,6 +14,7 @@ from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC041
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
 from harness.cluster._ovs_restart.counting import SwitchRestarts
+from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
@@ -214,6 +215,8 @@ class PracticeSession:
                     if names is not None and database.file not in names:
                         lost = f"the {database} file on {node} is missing, so this member cannot survive a restart"
                         end = replace(end, problems=(*end.problems, with_symptom(lost, "missing file", node)))
+            if finished:
+                end = replace(end, problems=(*end.problems, *self._find_stopped_kubelets()))
             for at, fault, changed in self._cluster.fired()[self._earlier_fault_count :]:
                 self._recorder.record_event(at, MarkKind.FAULT, str(fault) + ("" if changed else " (no effect)"))
             for at, description in self.infrastructure.log:
@@ -230,6 +233,15 @@ class PracticeSession:
             }
             lowest = {name: min(-1 if servers is None else servers for servers in line) for name, line in lines.items()}
             return PracticeResult(end, history, recording, lowest, self.observer.read_switch_restarts())
+
+    def _find_stopped_kubelets(self) -> list[str]:
+        """Return a problem for each member without a kubelet. Raft is healthy, but nothing would restart its pod."""
+        members = health.all_member_hosts(with_lab_reports(self._cluster.view()))
+        return [
+            with_symptom(f"the kubelet on member {machine.name} is still stopped", "kubelet stopped", machine.name)
+            for machine in self._cluster.machines
+            if machine.address in members and self._cluster.kube.is_kubelet_stopped(machine.name)
+        ]
 
 
 def is_tidiness_violation(violation: str) -> bool:

@@ -26,6 +26,7 @@ from harness.cluster import (
 )
 from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster._ovs_restart.deferred_lists import read_lists
+from harness.cluster._unqueried import find_unqueried_leader
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import RunRecord
@@ -237,6 +238,9 @@ def _check_quorum(
     """Check that a majority of ``database`` stays up. Only the hosts in ``candidates`` can count."""
     why = "the database would stop accepting writes, and new pods would get no network"
     problems = health.leader_problems(view, database) or health.connection_problems(view, database, stopping)
+    if view.leader(database) is None and find_unqueried_leader(view, database):
+        why = "only the leader reports which members are caught up"
+        return Check(QUORUM, REFUSED, problems[0], why, "ovnswap status", databases=(database.value,))
     if problems:
         return Check(QUORUM, REFUSED, problems[0], why, _STATUS_ADVICE, databases=(database.value,))
     members = health.member_hosts(view, database)

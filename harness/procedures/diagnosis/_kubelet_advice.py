@@ -2,8 +2,17 @@
 
 from __future__ import annotations
 
-from harness.cluster import ClusterView, Fact, Node
+from harness.cluster import DATABASES, ClusterView, Fact, Node
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.procedures.steps.command_lines import on_node
+
+
+def find_voter_without_kubelet(view: ClusterView, hosts: tuple[str, ...]) -> Node | None:
+    """Return a NotReady node whose servers still vote. If ``hosts`` is not empty, the node must be one of them."""
+    voters = {host for database in DATABASES for host in find_unqueried_voters(view, database)}
+    if hosts:
+        voters.intersection_update(hosts)
+    return next((node for node in view.nodes if node.address in voters and not node.ready), None)
 
 
 def advise_kubelet_restart(view: ClusterView, node: Node) -> tuple[str, tuple[str, ...]]:

@@ -55,6 +55,10 @@ def check_quorum(view: ClusterView, departing_hosts: Iterable[str]) -> list[Chec
                 checks.append(Check("Q-STRICT", OK, seen))
                 continue
             why = "the database would lose quorum, and ovsdb-server does not reject such a kick"
+            if unqueried := sorted(find_unqueried_voters(view, database) - {host}):
+                why = (
+                    f"a voter that cannot be queried does not count as live: {join_names(map(view.name_at, unqueried))}"
+                )
             todo = ""
             if health.all_member_hosts(view) == {host} and all(view.leader(db) is not None for db in DATABASES):
                 seen, why = f"{view.name_at(host)} is the only member of {database}", "its removal would lose all data"

@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from harness import scenario
+from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -88,3 +89,14 @@ def test_exec_error_keeps_cause_after_long_url(cause, may_have_run):
     assert result.error.endswith(cause)
     assert result.query_failed
     assert result.is_outcome_unknown is may_have_run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("starts_kubelet", [True, False])
+def test_script_fails_if_it_leaves_kubelet_of_member_stopped(tmp_path, starts_kubelet):
+    lines = ["#!/bin/bash", f"ssh {SECOND} systemctl stop kubelet", "sleep 90"]
+    if starts_kubelet:
+        lines.append(f"ssh {SECOND} systemctl start kubelet")
+    (script := tmp_path / "maintenance.sh").write_text("\n".join([*lines, ""]))
+    failures = run_script(script, SPEC).failures
+    assert [SECOND in failure for failure in failures] == ([] if starts_kubelet else [True])

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, ClusterView, Node, preflight
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, preflight
+from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis import node_lists, plan_checks
 from harness.procedures.planning import lookup
@@ -39,6 +40,7 @@ def check_change(
             yield from plan_checks.check_rollout(view, final_value)
         else:
             yield from plan_checks.check_old_node_starting(view, final_value, change.old)
+            yield from _warn_if_old_node_votes(view, change.old)
     if change.new is not None:
         yield from plan_checks.check_new_node(view, change.new, new_node_files)
     if change.new is not None or CommandKind.ROLL in best.verbs:
@@ -56,6 +58,13 @@ def check_change(
     yield from plan_checks.check_drift(view)
     if not best.order.steps and not only_clients_remain:
         yield _build_no_order_refusal(view, change, members_after=len(final_value))
+
+
+def _warn_if_old_node_votes(view: ClusterView, old: Node) -> Iterator[Check]:
+    if all(old.address in find_unqueried_voters(view, database) for database in DATABASES):
+        seen = f"{old.name} still votes, but the plan treats it as down because it cannot be queried"
+        why = "it is kicked first, so the cluster tolerates fewer failures during the change"
+        yield Check("ALIVE", preflight.WARN, seen, why, f"if you can, fix the kubelet on {old.name} first")
 
 
 def _check_cluster_health(view: ClusterView, change: Change) -> Iterator[Check]:

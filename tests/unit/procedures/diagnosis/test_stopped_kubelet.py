@@ -144,9 +144,19 @@ def test_member_whose_kubelet_never_returns_can_be_replaced(lab, node):
         scenario.power_off(lab, node)
         lab.sleep(30)
     plan = build_plan_with_remedies(PlanRequest("guarded", "replace", node, SPARE), lab.view(), lab.files)
+    warnings = {check.id for check in plan.checks if check.verdict == "warn"}
+    assert ("ALIVE" in warnings) is (node == FOLLOWER)
     outcome = scenario.swap(lab, plan)
     scenario.assert_end(outcome)
     scenario.assert_quorum_never_lost(outcome)
+
+
+def test_refused_removal_of_other_member_advises_kubelet_restart(lab):
+    request = PlanRequest("guarded", "remove", THIRD)
+    stop_kubelets(lab, FOLLOWER)
+    refusals = build_plan_with_remedies(request, lab.view(), lab.files).refusals
+    run_advice(lab, next(refusal for refusal in refusals if refusal.id == "Q-STRICT"))
+    assert not build_plan_with_remedies(request, lab.view(), lab.files).refusals
 
 
 def test_waiting_reason_names_leader_that_cannot_be_queried(lab):
