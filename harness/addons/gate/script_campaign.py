@@ -436,7 +436,19 @@ def enumerate_script_faults(
     # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
     # Use two members, because one of them may be the node that the script removes.
     down = [PlannedFault(0, Position.BEFORE, "node-loss", node) for node in members[1:3]]
-    return list(dict.fromkeys([*down, *ordered]))
+    return list(dict.fromkeys([*down, *_select_one_fault_per_change(ordered), *ordered]))
+
+
+def _select_one_fault_per_change(faults: Sequence[PlannedFault]) -> list[PlannedFault]:
+    """Return the first of ``faults`` at each change of a script.
+
+    The script's first change comes first. The others stay shuffled, so that a few runs spread over a long script.
+    """
+    by_change: dict[int, PlannedFault] = {}
+    for fault in faults:
+        if fault.step > 0:
+            by_change.setdefault(fault.step, fault)
+    return sorted(by_change.values(), key=lambda fault: fault.step != 1)
 
 
 def count_first_round(changes: int) -> int:

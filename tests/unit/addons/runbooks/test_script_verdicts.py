@@ -126,6 +126,18 @@ def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
     cluster.close()
 
 
+@pytest.mark.parametrize("fault_count", [4, 17, 18])
+@pytest.mark.parametrize("changes", [6, 10, 15])
+def test_default_runs_skip_changes_only_in_long_script(
+    monkeypatch: pytest.MonkeyPatch, fault_count: int, changes: int
+) -> None:
+    monkeypatch.setattr(as_is, "FAULTS", as_is.FAULTS[:fault_count])
+    faults = as_is.enumerate_script_faults(ClusterSpec(), changes, seed=fault_count)
+    covered = {fault.step for fault in faults[: as_is.DEFAULT_FAULT_RUNS]}
+    assert covered >= {0, 1}
+    assert len(covered - {0}) == min(changes, 10)
+
+
 def test_default_runs_cover_every_change_and_many_fault_types() -> None:
     faults = as_is.enumerate_script_faults(ClusterSpec(), 6, seed=None)
     assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(as_is.FAULTS) * 3 + (1 + 6 * 2)
