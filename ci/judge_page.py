@@ -21,6 +21,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run, worker_pool
@@ -48,12 +49,12 @@ STORED_RUNS = 3
 README_HEAD = "| Procedure | Nodes | Write stall without faults (s) |"
 
 
-def build_cases() -> list[Case]:
+def build_cases(versions: Versions = TODAY) -> list[Case]:
     """Return a case for each procedure on 3 and 5 nodes. The size includes the node that is added or removed."""
     cases = []
     for nodes in SIZES:
-        full_size = ClusterSpec(members=nodes, spares=1, versions=TODAY)
-        smaller = ClusterSpec(members=nodes - 1, spares=1, versions=TODAY)
+        full_size = ClusterSpec(members=nodes, spares=1, versions=versions)
+        smaller = ClusterSpec(members=nodes - 1, spares=1, versions=versions)
         last, spare = f"{NAME}{nodes}", f"{NAME}{nodes + 1}"
         cases += [Case(PlanRequest(name, "remove", last), full_size, pace=PACE) for name in ("documented", "guarded")]
         cases += [Case(PlanRequest(name, "add", last), smaller, pace=PACE) for name in ("documented", "guarded")]
@@ -85,6 +86,7 @@ def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
         sample = f"a sample of {measurement.tally.runs}" if measurement.tally.runs < len(measurement.plans) else ""
         row = build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
         row["sample"] = {str(case.hits[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]}
+        row["defaultFaults"] = list(FAULTS)
         save_row(row)
 
 

@@ -6,7 +6,9 @@
 - ``guarded:add with baseline``: the same with ``--against guarded:add``.
 - ``guarded:add step code``: bugs in the code of the steps. They are detected by comparing runs, and not by the gate.
 
-Each record has the digest of the ``plans`` that were mutated, so that a test notices an outdated record.
+Each record has the digest of the ``plans`` that were mutated, so that a test notices an outdated record. It also
+has the ``versions`` and the ``defaultFaults`` of the gate, with which the tests replay it. A record without these two
+keys was measured with the defaults of 0.6.0.
 
 Each mutant has one of these keys:
 
@@ -26,9 +28,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from ci.pinned import FAULTS_OF_0_6, V1_16_2, parse_versions
 from harness.addons.gate.mutation.clusters import MutantCluster
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED
 from harness.addons.gate.mutation.scoring import MutationScore
+from harness.cluster import Versions
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.step_contracts import COMPLETION_ID, PRECONDITION_ID
@@ -70,7 +74,8 @@ class SubjectRecord:
     """The results of all mutants of one subject.
 
     ``cpu`` is the CPU time of the measurement in seconds, or 0 if it is unknown. ``run_limit`` is the gate's ``--runs``
-    for each mutant, or 0 if the gate was not used. ``plans`` is the result of :func:`digest_plans`.
+    for each mutant, or 0 if the gate was not used. ``plans`` is the result of :func:`digest_plans`. ``versions``
+    and ``default_faults`` were the defaults at the time of the measurement.
     """
 
     label: str
@@ -78,6 +83,8 @@ class SubjectRecord:
     mutants: Mapping[str, MutantResult]
     run_limit: int = 0
     plans: str = ""
+    versions: Versions = V1_16_2
+    default_faults: tuple[str, ...] = FAULTS_OF_0_6
 
     def count(self, *kinds: str) -> int:
         return sum(result.how in kinds for result in self.mutants.values())
@@ -102,14 +109,21 @@ def read(path: Path) -> dict[str, SubjectRecord]:
         data = json.loads(path.read_text(encoding="utf-8"))
         if data["format"] != FORMAT:
             raise ValueError(f"unsupported format {data['format']!r}, expected {FORMAT}")
-        return {
-            label: SubjectRecord(
-                label, stored["cpu"], _mutants(stored["mutants"]), stored.get("runLimit", 0), stored.get("plans", "")
-            )
-            for label, stored in data["subjects"].items()
-        }
+        return {label: _parse_record(label, stored) for label, stored in data["subjects"].items()}
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise BadInput(f"cannot read {path}: {error!r}", todo="delete it, then run make mutants") from None
+
+
+def _parse_record(label: str, stored: Mapping[str, Any]) -> SubjectRecord:
+    return SubjectRecord(
+        label,
+        stored["cpu"],
+        _mutants(stored["mutants"]),
+        run_limit=stored.get("runLimit", 0),
+        plans=stored.get("plans", ""),
+        versions=parse_versions(stored["versions"]) if "versions" in stored else V1_16_2,
+        default_faults=tuple(stored.get("defaultFaults", FAULTS_OF_0_6)),
+    )
 
 
 def _mutants(data: Mapping[str, Mapping[str, Any]]) -> dict[str, MutantResult]:
@@ -149,7 +163,14 @@ def serialize_records(records: Mapping[str, SubjectRecord]) -> str:
     subjects = {}
     for label, record in sorted(records.items()):
         mutants = {name: _data(result) for name, result in sorted(record.mutants.items())}
-        subjects[label] = {"cpu": record.cpu, "runLimit": record.run_limit, "plans": record.plans, "mutants": mutants}
+        subjects[label] = {
+            "cpu": record.cpu,
+            "runLimit": record.run_limit,
+            "plans": record.plans,
+            "versions": record.versions.options(),
+            "defaultFaults": record.default_faults,
+            "mutants": mutants,
+        }
     return json.dumps({"format": FORMAT, "subjects": subjects}, indent=1) + "\n"
 
 

@@ -22,6 +22,7 @@ from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation._subjects import is_step_code_mutation
 from harness.addons.gate.mutation.clusters import mutant_clusters
 from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.rehearsal.faults.catalogue import FAULTS
 
 ROOT = Path(__file__).parents[1]
 RUN_LIMIT = 20
@@ -60,7 +61,9 @@ def main(names: list[str]) -> int:
             cpu_before = cpu_seconds()
             score = measure(subject, suffix, settings, run_limit)
             record = mutant_records.record_from_score(score, cpu_seconds() - cpu_before)
-            records[subject.label + suffix] = replace(record, plans=plans)
+            records[subject.label + suffix] = replace(
+                record, plans=plans, versions=settings.profiles[0], default_faults=tuple(FAULTS)
+            )
             survivors = ", ".join(record.survivors) or "none"
             print(f"{subject.label}{suffix}: {percent(record):.1f} % killed, survivors: {survivors}", flush=True)
             path.write_text(mutant_records.serialize_records(records), encoding="utf-8")

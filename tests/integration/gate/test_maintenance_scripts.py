@@ -31,7 +31,7 @@ for node in {" ".join(NODES)}; do
   kubectl wait --for=condition=Ready node/$node --timeout=600s
 done
 """
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 
 
 def write_loop(tmp_path, check: str):

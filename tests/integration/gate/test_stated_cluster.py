@@ -15,7 +15,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 
 PINNED = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--runs", "1", "--jobs", "1", "--replays", "0")
 PRELUDE = """#!/bin/bash

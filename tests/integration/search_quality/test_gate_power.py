@@ -22,6 +22,8 @@ from harness.rehearsal.single_run import Verdict
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 OLD_NODE = "kube-ovn-control-plane3"
 
 

@@ -6,6 +6,7 @@ The whole file takes about ten CPU minutes. Set ``OVN_SAMPLE`` to an arbitrary w
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
@@ -21,7 +22,9 @@ from harness.addons.gate.mutation._verdicts import GateVerdict, gate_mutant, lim
 from harness.addons.gate.mutation.clusters import MutantCluster
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
 from harness.addons.gate.subject import built_in_subjects
+from harness.cluster import Versions
 from harness.procedures import mutations
+from tests.support.default_faults import use_default_faults
 from tests.support.paths import ROOT
 
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
@@ -51,8 +54,10 @@ def classify(label: str, suffix: str, name: str) -> str:
     """Gate a mutant as in the measurement, and return its outcome."""
     (subject,), passed = built_in_subjects(label), GateVerdict(Counter())
     mutant = build_mutant_subject(subject, clusters_for(label)[0], name)
-    settings = limit_settings(build_settings(), RECORDS[label + suffix].run_limit)
-    return gate_mutant(mutant, settings, subject if suffix == WITH_BASELINE else None, passed).classify(passed)[0]
+    record = RECORDS[label + suffix]
+    settings = limit_settings(replace(build_settings(), profiles=(record.versions,)), record.run_limit)
+    with use_default_faults(record.default_faults):
+        return gate_mutant(mutant, settings, subject if suffix == WITH_BASELINE else None, passed).classify(passed)[0]
 
 
 @pytest.mark.sampled("mutants with a baseline", 10)
@@ -132,6 +137,13 @@ def test_evidence_matches_recorded_scores_and_lists_survivors_with_baseline() ->
         assert format_score_row(RECORDS, suffix) in evidence
     for _, name in recorded_as(WITH_BASELINE, SURVIVED):
         assert name.partition("(")[0] in evidence
+
+
+def test_record_keeps_its_release_and_faults(tmp_path: Path) -> None:
+    record = SubjectRecord("a", 1.0, {}, versions=Versions((1, 30), "v1.14.20", "3.3.5"), default_faults=("crash",))
+    path = tmp_path / "mutants.json"
+    path.write_text(mutant_records.serialize_records({"a": record}), encoding="utf-8")
+    assert mutant_records.read(path) == {"a": record}
 
 
 def test_records_survive_serialization_round_trip(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
 
-pytestmark = pytest.mark.ovn(backends=["sim"])
+pytestmark = [pytest.mark.ovn(backends=["sim"]), pytest.mark.usefixtures("faults_of_0_6")]
 
 FIRST, LAST, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "3", "4"))
 ALWAYS_TESTED = ("wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall", "other-operator", "disk-full")

@@ -25,6 +25,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import FAULTS_OF_0_6
 from harness.addons.gate.script_campaign import FAULTS
 from harness.addons.runbooks.execution.script_run import schedule_fault
 from harness.cli.commands import guide
@@ -83,13 +84,14 @@ def generate_scenarios(faults: int, schedules: int, seed: int = 1) -> list[Scena
     Every fifth fault is a full disk before the change, because only a check of the files detects its damage.
     """
     scenarios = [Scenario(seed + index, MEMBERS[index % 3], bool(index % 2)) for index in range(schedules)]
+    names = [name for name in FAULTS_OF_0_6 if name in FAULTS]
     for index in range(faults):
         choices = random.Random(f"{seed} {index}")
         common = (seed + index, choices.choice(MEMBERS), bool(index % 2))
         if index % 5 == 0:
             scenarios.append(Scenario(*common, "disk-full", choices.choice(MEMBERS)))
             continue
-        fault = FAULTS[(index - index // 5) % len(FAULTS)]
+        fault = names[(index - index // 5) % len(names)]
         pods = choices.choice(NEW_PODS[1:])
         scenarios.append(Scenario(*common, fault, choices.choice([*MEMBERS, SPARE]), pods, choices.randrange(60)))
     return scenarios

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
+from ci.pinned import FAULTS_OF_0_6
 from ci.searches.state import SearchCase
 from harness.cluster import DATABASES, ClusterView, Database, Versions, health
 from harness.cluster.addresses import host_of, split_list
@@ -15,7 +16,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.executor import WaitTimeout
 from harness.procedures.request import PlanRequest, build_plan
-from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.faults.catalogue import FAULTS, get_fault
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.truth.address_lists import is_acceptable_list
@@ -187,9 +188,11 @@ def _create_situation(number: int, kind: str, draw: RandomChoices, before: Calla
 
 def _after_random_fault(number: int, lab: Lab, draw: RandomChoices) -> Situation:
     """Inject a random fault from the rehearsal catalog. It may still be active when this returns."""
+    # A search stores the fault by name. A regression test has only a seed, whose meaning depends on the list.
+    names = FAULTS_OF_0_6 if draw.search is None else tuple(FAULTS)
     fault = draw.choice(
         "trouble",
-        [candidate for candidate in FAULTS.values() if candidate.hands is None and candidate.setup_fault is None],
+        [candidate for candidate in map(get_fault, names) if candidate.hands is None and candidate.setup_fault is None],
     )
     member_names = members(lab)
     nodes = draw.sample("victims", member_names, 2 if fault.name == "bridge" else 1)

@@ -31,6 +31,8 @@ from harness.rehearsal.single_run import Verdict
 from tests.support.cli import PAGE, STATUS, TEXT, error_message, error_of, ovnswap
 from tests.support.messages import addresses_in, labeled, mentions, numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 OLD_NODE = "kube-ovn-control-plane2"
 PASTED = [str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt")]
 CLUSTERS = PAGE.parent / "clusters"

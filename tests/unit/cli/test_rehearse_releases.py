@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.cli import OLD_NODE, ovnswap
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 EXAMINED = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33")
 UNEXAMINED = ("--kube-ovn", "v1.20.1", "--kubernetes", "1.60")
 WARNING = "ovnswap has not been checked against Kube-OVN v1.20.1 and Kubernetes 1.60"

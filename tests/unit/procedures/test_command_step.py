@@ -32,6 +32,8 @@ from tests.support.cli import ovnswap
 from tests.support.team_procedures import WORDS
 from tests.support.views import C, healthy
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 MODULE = team_procedures.__name__
 VIEW = healthy(3).view()
 

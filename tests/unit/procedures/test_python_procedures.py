@@ -30,6 +30,8 @@ from harness.runner._explain import remedies
 from tests.support.cli import SIM, error_message, ovnswap
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 FIRST, SECOND, OLD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 FEW = ("--runs", "2", "--jobs", "1", "--replays", "0", "--members", "3", "--kubernetes", "1.36", "--ovs", "3.5")
 FEW += ("--kube-ovn", "v1.16.2")

@@ -29,7 +29,7 @@ from tests.support.backups import create_backup, delete, insert, write_backup
 from tests.support.cli import error_message, ovnswap
 from tests.support.views import healthy
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.usefixtures("real_ovsdb"), pytest.mark.usefixtures("faults_of_0_6")]
 
 
 class FileBackedExecutor:

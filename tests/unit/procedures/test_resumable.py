@@ -19,6 +19,8 @@ from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 from tests.support.views import B, C, D, healthy
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 replace_node = runpy.run_path(str(ROOT / "examples" / "runbooks" / "replacement.py"))["replace"]
 EARLY, FINAL = steps.Cordon(C), steps.RestartRollout("Deployment", "kube-ovn-pinger")
 

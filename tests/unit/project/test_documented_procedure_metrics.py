@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from ci.judge_page import EVIDENCE_PAGE, build_cases, build_row, identify_case, row_key, summarize, update_readme_table
+from ci.pinned import parse_versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest
@@ -35,8 +36,8 @@ def test_evidence_page_matches_stored_results() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("row", DATA["rows"], ids=lambda row: "-".join(map(str, row_key(row))))
 def test_stored_runs_give_same_results_today(row) -> None:
-    (case,) = (case for case in build_cases() if row_key(identify_case(case)) == row_key(row))
-    assert case.spec.versions.options() == row["versions"], REGENERATE
+    cases = build_cases(parse_versions(row["versions"]))
+    (case,) = (case for case in cases if row_key(identify_case(case)) == row_key(row))
     assert summarize(single_run.run(case, tell=True)) == row["undisturbed"], REGENERATE
     assert row["sample"]
     for fault, stored in row["sample"].items():

@@ -22,6 +22,8 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util import signals
 from tests.support.messages import numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 OLD_NODE = "kube-ovn-control-plane3"
 SMALL_REHEARSAL = {"faults": ("crash", "operator-dies"), "runs": 6}
 

@@ -20,6 +20,8 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.report._rehearsal.exposure_text import exposure_data, exposure_facts
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 
 def build_case(verb: str, members: int) -> Case:
     spec = ClusterSpec(members=members, spares=1)

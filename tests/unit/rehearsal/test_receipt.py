@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import FAULTS_OF_0_1, FAULTS_OF_0_6
 from harness import executors
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
@@ -171,7 +172,7 @@ def test_complete_receipt_stays_sufficient_after_new_fault_type(monkeypatch: pyt
 
 
 def test_receipt_of_first_release_needs_only_its_fault_types() -> None:
-    fields = {"faults": [*FAULTS][:32], "defaultFaults": None}
+    fields = {"faults": [*FAULTS_OF_0_1], "defaultFaults": None}
     assert not load_passed(ovnswap="0.1.0", **fields).insufficiency_reason(every_fault=True)
     assert load_passed(ovnswap="0.2.0", **fields).insufficiency_reason(every_fault=True)
 
@@ -179,6 +180,6 @@ def test_receipt_of_first_release_needs_only_its_fault_types() -> None:
 def test_new_fault_that_destroys_files_is_excluded_from_gate() -> None:
     damage = replace(FAULTS["crash"], faults=((0.0, FaultKind.SB_DAMAGED),))
     assert (damage.loses_stored_data, damage.needs_operator) == (True, True)
-    assert [name for name, fault in FAULTS.items() if fault.loses_stored_data] == ["wipe", "stale-disk", "lost-fsync"]
+    assert [name for name in FAULTS_OF_0_6 if FAULTS[name].loses_stored_data] == ["wipe", "stale-disk", "lost-fsync"]
     expected = ["wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall"]
-    assert [name for name, fault in FAULTS.items() if fault.needs_operator] == expected
+    assert [name for name in FAULTS_OF_0_6 if FAULTS[name].needs_operator] == expected

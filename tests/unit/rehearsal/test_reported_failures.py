@@ -20,6 +20,8 @@ from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 FIRST, SECOND, THIRD = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3"))
 REMOVE = ("rehearse", "remove", THIRD)
 ONE_CRASH = (*REMOVE, "--faults", "crash", "--runs", "1", "--jobs", "1")

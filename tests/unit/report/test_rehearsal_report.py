@@ -20,6 +20,8 @@ from tests.support.html_page import Reader
 from tests.support.messages import labeled, mentions
 from tests.support.paths import TRANSCRIPTS_DIR
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 
 def test_estimate_divides_runs_among_workers() -> None:
     estimate = Estimate(seconds_per_run=0.5, parallel=4)

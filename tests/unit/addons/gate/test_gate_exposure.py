@@ -21,6 +21,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 ROLLING_RESTART = """#!/bin/bash
 set -e
 kubectl -n kube-system rollout pause deployment/ovn-central

@@ -12,6 +12,8 @@ from harness.procedures import steps
 from harness.rehearsal.search import single_faults
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 (SUBJECT,) = built_in_subjects("guarded:replace", (3,))
 VARIANT = SUBJECT.select_clusters()[0]
 BUGS_BY_NAME = {bug.name: bug for bug in BUGS}

@@ -20,6 +20,8 @@ from harness.report.page import render
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.messages import labeled
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 SUBJECT = replace(built_in_subjects("guarded:remove")[0], accept_stall=True)
 METRICS = GateMetrics({"a": 2.0}, {}, {}, 100.0, 0, {"a": 2.0})
 STAGES = tuple(StageResult(name, "", 7, 0, 0, False, 0.0) for name in ("calm", "faults"))

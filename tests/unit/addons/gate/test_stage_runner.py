@@ -26,6 +26,8 @@ from harness.util.signals import Halted
 from tests.support.gate import succeed
 from tests.support.messages import numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 (SUBJECT,) = built_in_subjects("guarded:remove")
 SMALL, LARGE = ({variant.members: variant for variant in SUBJECT.select_clusters()}[size] for size in (3, 5))
 REQUEST = PlanRequest("guarded", "remove", "old")

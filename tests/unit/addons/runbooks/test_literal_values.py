@@ -26,6 +26,8 @@ from harness.util.tagged_text import has_tag, tag
 from tests.support.messages import mentions, numbers_in
 from tests.support.paths import RUNBOOKS_DIR
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 RUNBOOKS = RUNBOOKS_DIR / "literal"
 UNCHECKED_REMOVAL_RULES = {
     "KICK-HEALTH",

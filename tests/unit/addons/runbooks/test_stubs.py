@@ -16,6 +16,8 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 SPEC = ClusterSpec(spares=1, versions=TODAY)
 FIRST, SECOND, OLD, NEW = SPEC.node_names()
 APPLY = f"ovnswap apply replace {OLD} --with {NEW} --backend kube --context prod --yes"

@@ -1,0 +1,29 @@
+"""Fixed releases and fault lists for tests and records, so that a new default does not change what they test.
+
+Never change these values. If a test needs another release or fault, name it in that test or add a constant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from harness.cluster import Versions
+
+V1_16_2 = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5.4")
+"""Kube-OVN v1.16.2 with the OVS that it ships. Its leader checker can end a container after a leadership transfer."""
+
+FAULTS_OF_0_1 = (
+    *("crash", "stop", "restart", "node-loss", "partition", "one-way", "nb-only", "sb-only", "bridge", "delay", "loss"),
+    *("reorder", "pause", "slow-start", "says-ready", "says-unready", "wipe", "stale-disk", "lost-fsync", "disk-full"),
+    *("slow-disk", "operator-dies", "operator-pauses", "lost-answer", "lost-exec", "stale-view", "second-operator"),
+    *("other-operator", "auto-kick", "reset", "helm", "reinstall"),
+)
+"""The default faults of ovnswap 0.1.0."""
+FAULTS_OF_0_6 = (*FAULTS_OF_0_1, "template", "foreign-pause", "foreign-resume", "lost-lock", "slow-answers", "clock")
+"""The default faults of ovnswap 0.2.0 to 0.6.0."""
+
+
+def parse_versions(options: Mapping[str, str]) -> Versions:
+    """Return the versions that a record stores in the form of :meth:`Versions.options`."""
+    major, minor = map(int, options["--kubernetes"].split("."))
+    return Versions(kubernetes=(major, minor), kube_ovn=options["--kube-ovn"], ovs=options["--ovs"])

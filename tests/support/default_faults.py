@@ -1,0 +1,25 @@
+"""Replace the default fault list, for tests that depend on the sample that a run limit selects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from unittest.mock import patch
+
+from harness.addons.gate import script_campaign, script_stages
+from harness.rehearsal.faults.catalogue import FAULTS
+
+
+@contextmanager
+def use_default_faults(names: Sequence[str]) -> Iterator[None]:
+    """Make ``names`` the default faults of rehearsals and of the gate in this process.
+
+    ``--faults`` is not a substitute, because it changes the verdict and drops cases of the corpus.
+    """
+    for_scripts = tuple(name for name in names if name in script_campaign.FAULTS)
+    with (
+        patch.dict(FAULTS, {name: FAULTS[name] for name in names}, clear=True),
+        patch.object(script_campaign, "FAULTS", for_scripts),
+        patch.object(script_stages, "FAULTS", for_scripts),
+    ):
+        yield
