@@ -9,7 +9,7 @@ export OVN_WORKERS ?= 4
 export OVN_REQUIRE ?=
 
 .PHONY: help venv setup lock scenarios test test-all test-rest ci durations nightly lint bench compiled gate mutants conformance \
-	track-record judge-page one-file clean
+	regenerate track-record judge-page one-file clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z%-]+):[a-z ]* ##/\1/p' $(MAKEFILE_LIST) | \
@@ -47,6 +47,9 @@ nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (tests/RE
 
 lint: venv ## run ruff, the complexity limit, mypy and import-linter
 	@ci/check.sh lint
+
+regenerate: venv ## rewrite the generated pages, transcripts and tables, and name the outdated slow records
+	@.venv/bin/python -m ci.regenerate
 
 lock: venv ## update ci/constraints.txt after a change of dependencies (UPGRADE=1 moves to the newest versions)
 	@ci/lock.sh

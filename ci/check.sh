@@ -192,9 +192,10 @@ nightly_gate() {
 
 # The gate exits with an error unless it has tried each of its faults at each step.
 nightly_first_round() {
-  local verb
+  local verb release
+  release=$(python -c 'from harness.cluster.spec import TODAY; print(TODAY.kube_ovn)') || exit
   for verb in remove add replace; do
-    stage "first round of guarded:$verb" .venv/bin/ovnswap gate "guarded:$verb" --members 3 --kube-ovn v1.16.2 \
+    stage "first round of guarded:$verb" .venv/bin/ovnswap gate "guarded:$verb" --members 3 --kube-ovn "$release" \
       --kubernetes 1.34 --at-least first-round --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
       --report "$REPORTS/first-round-$verb"
   done

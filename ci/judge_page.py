@@ -14,19 +14,20 @@ import os
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+from ci.pinned import parse_versions
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.campaign import ReplayArguments
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.search import shrink
@@ -195,6 +196,16 @@ def summarize(run: RunSummary) -> dict[str, object]:
         "zero": round(run.at_zero),
         "without": round(run.without),
     }
+
+
+def repeat_stored_runs(row: Mapping[str, Any]) -> tuple[dict[str, object], dict[str, object]]:
+    """Repeat the stored runs of ``row`` on its own releases. Return its new ``undisturbed`` and ``sample`` values."""
+    cases = build_cases(parse_versions(row["versions"]))
+    (case,) = (case for case in cases if row_key(identify_case(case)) == row_key(row))
+    sample: dict[str, object] = {
+        fault: summarize(single_run.run(replace(case, hits=(PlannedFault.parse(fault),)))) for fault in row["sample"]
+    }
+    return summarize(single_run.run(case, tell=True)), sample
 
 
 def _serialize_failure(failing: FailureGroup) -> dict[str, Any]:

@@ -82,7 +82,9 @@ NODE_IMAGE=${LAB_NODE_IMAGE:-${KUBERNETES:+kind.local/node:$KUBERNETES}} # If th
 # With several IPv6 control planes, kind 0.27 configures the load balancer with "bind :::6443;", which haproxy 3.0 rejects.
 [ -n "$IPV6" ] && [ -n "$KUBERNETES" ] && CONTROL_PLANES=1 || CONTROL_PLANES=3
 CONTROL_PLANES=${LAB_CONTROL_PLANES:-$CONTROL_PLANES}
-[ "$INSTALL" = kube-ovn ] && RELEASE=v1.16.2 || RELEASE=v1.13.15 # The chart requires Kubernetes 1.29 or later.
+# `make regenerate` copies this value from harness.cluster.spec.TODAY, so that commands such as `down` do not need Python.
+DEFAULT_CHART_RELEASE=v1.16.2
+[ "$INSTALL" = kube-ovn ] && RELEASE=$DEFAULT_CHART_RELEASE || RELEASE=v1.13.15 # The chart requires Kubernetes 1.29 or later.
 RELEASE=${LAB_RELEASE:-$RELEASE}
 IMAGE=ovnswap.local/ovn-central:$RELEASE
 CONFIG=$DIR/kubeconfig

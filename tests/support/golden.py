@@ -19,7 +19,7 @@ def check(name: str, intent: str, text: str) -> None:
     if REWRITE:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(expected, encoding="utf-8")
-    assert path.read_text(encoding="utf-8") == expected, f"{path} differs; if intended, set OVN_REWRITE=1"
+    assert path.read_text(encoding="utf-8") == expected, f"{path} differs; if intended, run make regenerate"
 
 
 def commands(name: str) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -163,6 +164,9 @@ def test_pull_requests_run_removal_on_kind_in_their_own_job() -> None:
 def test_nightly_requires_first_round_of_each_change(checkout: Path, failing: str, expected: int) -> None:
     (checkout / ".venv" / "bin" / "ovnswap").write_text(
         f'#!/bin/bash\necho "$*" >>log\n[ "$2" != {failing} ] || exit 7\n', encoding="utf-8"
+    )
+    (checkout / ".venv" / "bin" / "python").write_text(
+        f'#!/bin/bash\n[ "$1" != -c ] || exec "{sys.executable}" "$@"\n', encoding="utf-8"
     )
     assert run(checkout, "ci/check.sh nightly first-round")[0] == expected
     assert [line.split()[1] for line in log(checkout)] == ["guarded:remove", "guarded:add", "guarded:replace"]

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import json
 import shlex
-from dataclasses import replace
 
 import pytest
 
-from ci.judge_page import EVIDENCE_PAGE, build_cases, build_row, identify_case, row_key, summarize, update_readme_table
-from ci.pinned import parse_versions
+from ci.judge_page import (
+    EVIDENCE_PAGE,
+    build_row,
+    repeat_stored_runs,
+    row_key,
+    update_readme_table,
+)
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest
@@ -28,7 +32,7 @@ REGENERATE = "the stored results are outdated -> run make judge-page RUNS=300 NO
 
 def test_evidence_page_matches_stored_results() -> None:
     page = EVIDENCE_PAGE.read_text(encoding="utf-8")
-    assert page == update_readme_table(page, DATA), "run python ci/judge_page.py"
+    assert page == update_readme_table(page, DATA), "run make regenerate"
     with pytest.raises(ValueError, match="no line begins"):
         update_readme_table("# Another page\n", DATA)
 
@@ -36,12 +40,8 @@ def test_evidence_page_matches_stored_results() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("row", DATA["rows"], ids=lambda row: "-".join(map(str, row_key(row))))
 def test_stored_runs_give_same_results_today(row) -> None:
-    cases = build_cases(parse_versions(row["versions"]))
-    (case,) = (case for case in cases if row_key(identify_case(case)) == row_key(row))
-    assert summarize(single_run.run(case, tell=True)) == row["undisturbed"], REGENERATE
     assert row["sample"]
-    for fault, stored in row["sample"].items():
-        assert summarize(single_run.run(replace(case, hits=(PlannedFault.parse(fault),)))) == stored, REGENERATE
+    assert repeat_stored_runs(row) == (row["undisturbed"], row["sample"]), REGENERATE
 
 
 @pytest.mark.slow
