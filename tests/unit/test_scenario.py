@@ -8,10 +8,11 @@ from dataclasses import replace
 import execnet
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import OvnswapError, Tape, executors, resumable, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
@@ -134,7 +135,7 @@ def test_run_log_can_be_sent_by_xdist_if_message_has_tags():
 
 @pytest.mark.slow
 def test_join_is_not_late_while_new_node_stays_partitioned() -> None:
-    spec = ClusterSpec(members=3, spares=1, versions=TODAY)
+    spec = ClusterSpec(members=3, spares=1, versions=V1_16_2)
     *_, old, new = spec.node_names()
     faults = FaultPlan((TimedFault(0.0, Fault(FaultKind.PARTITION, (new,))),))
     with closing(executors.create("sim", spec)) as lab:

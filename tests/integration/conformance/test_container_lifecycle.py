@@ -8,9 +8,10 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import CENTRAL, DATABASES, Database, Pod, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.scenario import leader
@@ -25,7 +26,7 @@ def create_lab(request: pytest.FixtureRequest) -> Iterator[CreateLab]:
     with ExitStack() as stack:
 
         def create(release: str) -> LabExecutor:
-            spec = ClusterSpec(versions=replace(TODAY, kube_ovn=release))
+            spec = ClusterSpec(versions=replace(V1_16_2, kube_ovn=release))
             return stack.enter_context(Lab(request.param).closing(spec))
 
         yield create

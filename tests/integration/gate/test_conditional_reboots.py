@@ -7,15 +7,16 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.reader import infer_clusters
 from harness.addons.runbooks.unreached import find_changing_commands
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 
-SPEC = ClusterSpec(versions=TODAY)
+SPEC = ClusterSpec(versions=V1_16_2)
 NODES = SPEC.node_names()[:3]
 PLAY = "- hosts: {hosts}\n  gather_facts: false\n  become: true\n  serial: {serial}\n  tasks:\n{tasks}"
 REBOOT_TASK = "    - name: Activate the kernel\n      reboot: {post_reboot_delay: 100}\n"

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, PlanRequest, create_cluster
-from harness.cluster.spec import TODAY
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import build_plan
 from harness.rehearsal import single_run
@@ -23,7 +23,7 @@ from harness.rehearsal.verdict import Verdict
 from tests.support.paths import ROOT
 from tests.support.views import A, C, D
 
-SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 NODES = {"remove": (C,), "add": (D,), "replace": (C, D)}
 NODE_FAULTS = ("restart", "node-loss", "crash", "pause", "partition")
 

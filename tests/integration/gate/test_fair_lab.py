@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bench.pairs import PAIRS_DIR
+from ci.pinned import V1_16_2
 from harness import executors
 from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
@@ -13,7 +14,7 @@ from harness.addons.gate.subject import subjects_from_file
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import DATABASES
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
@@ -23,7 +24,7 @@ from tests.support.cli import error_of, ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
-SPEC = ClusterSpec(versions=TODAY)
+SPEC = ClusterSpec(versions=V1_16_2)
 NODES = SPEC.node_names()[:3]
 K = "kubectl -n kube-system"
 STATUS = "```\nkubectl ko nb status\nkubectl ko sb status\n```\n"

@@ -7,15 +7,16 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.script_campaign import require_lab_dependencies
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.execution.script_run import ScriptRun, run_script
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions
 
-SPEC = ClusterSpec(members=3, versions=TODAY)
+SPEC = ClusterSpec(members=3, versions=V1_16_2)
 DAMAGE = "kubectl -n kube-system delete pod -l app=ovn-central"
 pytestmark = [pytest.mark.slow, in_a_sandbox]
 

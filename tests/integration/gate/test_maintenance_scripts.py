@@ -9,9 +9,10 @@ import sys
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.runbooks.execution import script_run
 from harness.cluster import DATABASES
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
@@ -19,7 +20,7 @@ from tests.support.lab.session import start_lab
 from tests.support.paths import ROOT
 
 EXAMPLES = ROOT / "examples" / "maintenance"
-SPEC = ClusterSpec(members=3, versions=TODAY)
+SPEC = ClusterSpec(members=3, versions=V1_16_2)
 NODES = SPEC.node_names()
 SLOW_START = (PlannedFault(0, Position.BEFORE, "slow-start", NODES[0]),)
 LOOP = f"""#!/bin/sh

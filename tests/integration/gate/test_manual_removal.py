@@ -8,10 +8,11 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
@@ -59,7 +60,7 @@ def test_manual_removal_stops_safely_if_node_is_lost(fault):
 
 
 def run_on_current_release(*faults: str) -> ScriptRun:
-    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=TODAY), ())
+    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=V1_16_2), ())
     return run_script(ENGLISH, spec, [PlannedFault.parse(fault) for fault in faults])
 
 
@@ -108,7 +109,7 @@ def test_manual_removal_is_not_blamed_for_kick_that_waits_for_frozen_leader():
 
 @pytest.mark.slow
 def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
-    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=TODAY), ())
+    spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=V1_16_2), ())
     kick = [change.number for change in run_script(ENGLISH, spec).changes if "cluster/kick" in change.what][-1]
     run = run_script(ENGLISH, spec, [PlannedFault.parse(f"{kick}:during:restart@kube-ovn-control-plane")])
     assert (run.code, run.failures) == (0, ()), run.output

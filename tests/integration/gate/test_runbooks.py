@@ -6,10 +6,11 @@ import shlex
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.runbooks.execution import script_run as scripts
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.reader import InferredCluster
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
 from tests.support.documented_runbooks import build_page
@@ -41,7 +42,7 @@ def run_gate(path, *options):
 
 
 def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=scripts.INTERPRETED):
-    cluster = scripts.infer_program_cluster(path, ClusterSpec(spares=1, versions=TODAY))
+    cluster = scripts.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
     return scripts.run_script(path, cluster, [PlannedFault.parse(fault)], way=method)
 
 

@@ -4,8 +4,9 @@ import json
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import PlannedFault, Position
@@ -13,7 +14,7 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
-SPEC = ClusterSpec(versions=TODAY)
+SPEC = ClusterSpec(versions=V1_16_2)
 FIRST, SECOND, THIRD = SPEC.node_names()
 K = "kubectl -n kube-system"
 NOTE = f"kubectl annotate node {FIRST} --overwrite example.org/ticket=7"

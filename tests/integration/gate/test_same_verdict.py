@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster.spec import TODAY, ClusterSpec
+from ci.pinned import V1_16_2
+from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.verdict import Verdict
 from tests.support.generated.forms import (
     Operation,
@@ -21,7 +22,7 @@ from tests.support.generated.forms import (
 )
 from tests.support.known_failures import KnownFailure, stored_cases
 
-SPEC = ClusterSpec(members=3, versions=TODAY)
+SPEC = ClusterSpec(members=3, versions=V1_16_2)
 FIRST, SECOND, THIRD = SPEC.node_names()
 pytestmark = pytest.mark.slow
 

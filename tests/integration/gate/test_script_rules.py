@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, require_lab_dependencies
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case, PlannedFault
@@ -18,7 +19,7 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions
 
-SPEC = ClusterSpec(members=3, versions=TODAY)
+SPEC = ClusterSpec(members=3, versions=V1_16_2)
 FIRST, SECOND, THIRD = SPEC.node_names()
 KUBECTL = "kubectl -n kube-system"
 ANNOTATE = f"kubectl annotate node {FIRST} example.org/maintenance=yes"
@@ -116,6 +117,6 @@ def test_only_object_that_never_existed_is_missing_dependency(tmp_path, lookup: 
 def test_lint_warns_about_reboot_runbook_without_check(tmp_path, check: str, code: ExitCode) -> None:
     commands = f"{check}kubectl drain <host> --ignore-daemonsets\nreboot\nsleep 120\nkubectl uncordon <host>\n"
     (path := tmp_path / "reboot.md").write_text(f"# Kernel update\n\n```sh\n{commands}```\n")
-    result = ovnswap("lint", str(path), "--strict", "--kube-ovn", TODAY.kube_ovn)
+    result = ovnswap("lint", str(path), "--strict", "--kube-ovn", V1_16_2.kube_ovn)
     assert result.exit_code == code, result.output
     assert mentions(result.stdout, "ovnswap check stop") is (code is ExitCode.FAILED)

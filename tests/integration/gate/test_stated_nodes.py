@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.script_campaign import build_script_case
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
@@ -42,7 +43,7 @@ def in_temporary_directory(tmp_path, monkeypatch):
 
 def find_lab(text, *, arguments=(), new_nodes=(), spec=None):
     (path := Path("change.sh")).write_text(text)
-    spec = spec or ClusterSpec(spares=1, versions=TODAY)
+    spec = spec or ClusterSpec(spares=1, versions=V1_16_2)
     lab = build_script_case(path, spec, None, arguments, is_size_stated=True, new_nodes=new_nodes).spec
     assert len({*lab.node_names()}) == len({*lab.addresses()}) == lab.members + lab.spares
     return dict(lab.nodes[: lab.members]), dict(lab.nodes[lab.members :])
@@ -70,7 +71,7 @@ def test_stated_addresses_of_new_nodes_are_not_members():
 
 
 def test_new_node_is_added_to_cluster_file_unless_it_is_member():
-    spec = ClusterSpec(nodes=tuple((f"db-{number}", f"10.4.0.{number}") for number in (1, 2, 3)), versions=TODAY)
+    spec = ClusterSpec(nodes=tuple((f"db-{number}", f"10.4.0.{number}") for number in (1, 2, 3)), versions=V1_16_2)
     assert find_lab(LABEL_EACH, new_nodes=("db-9",), spec=spec) == (dict(spec.nodes), {"db-9": "10.4.0.4"})
     with pytest.raises(BadInput) as error:
         find_lab(LABEL_EACH, new_nodes=("db-2",), spec=spec)

@@ -8,17 +8,18 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.lab.sandbox import bubblewrap as sandbox
 from harness.addons.runbooks.execution import script_run as scripts
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.executors import create, kube
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report.plan_commands import step_commands
 from tests.support.lab.session import Lab, needs_kubectl
 
-SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, *_, SPARE = SPEC.node_names()
 UNAVAILABLE = sandbox.unavailable_reason()
 

@@ -7,10 +7,11 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import scenario
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
 from harness.cluster import Database, _northd_lock
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
@@ -29,7 +30,7 @@ from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 
-SPEC = ClusterSpec(spares=1, versions=TODAY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 *OUTDATED, NEW = SPEC.node_names()
 
 
@@ -135,7 +136,7 @@ def test_handover_before_stop_waits_until_successor_has_reconnected(lab):
 @pytest.mark.parametrize("members", [3, 4, 5])
 @pytest.mark.parametrize("verb", ["remove", "add"])
 def test_fault_free_removal_and_addition_stall_briefly(verb, members, seed, version_compatibility):
-    spec = ClusterSpec(members, 1, TODAY, version_compatibility=version_compatibility)
+    spec = ClusterSpec(members, 1, V1_16_2, version_compatibility=version_compatibility)
     with closing(SimulatedExecutor(spec, Tape(seed=seed))) as lab:
         first, *_, spare = spec.node_names()
         plan = guarded.remove(lab.view(), first) if verb == "remove" else guarded.add(lab.view(), spare)
@@ -167,7 +168,7 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
     """In these schedules, OVSDB chooses the new node to lead nb while an outdated pod runs the active ovn-northd."""
     if not can_control_northd:
         monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
-    spec = replace(SPEC, versions=replace(TODAY, kube_ovn="v1.16.3", ovs="3.1"))
+    spec = replace(SPEC, versions=replace(V1_16_2, kube_ovn="v1.16.3", ovs="3.1"))
     with closing(Lab(spec, Tape(seed=seed), since=0.0)) as lab:
         lab.sleep(60)
         view = lab.view()
@@ -180,7 +181,7 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
 @pytest.mark.parametrize("is_tied", [True, False])
 def test_leaders_avoid_pods_that_old_kubernetes_may_delete_instead(is_tied):
     """The leader's pod is not expected to be deleted next, but it became Ready in the same second as that pod."""
-    with closing(SimulatedExecutor(ClusterSpec(5, 1, replace(TODAY, kubernetes=(1, 20))))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(5, 1, replace(V1_16_2, kubernetes=(1, 20))))) as lab:
         leader, victim, *_ = lab.spec.node_names()
         transfer_leadership_away(lab, victim, tied_nodes=(leader,) if is_tied else ())
         leaders = {scenario.leader(lab, database) for database in Database}
@@ -212,7 +213,7 @@ def test_gate_pairs_each_release_with_its_own_ovs():
 def test_leaders_leave_stopping_member_if_ovsdb_always_chooses_same_successor(timeout):
     """nb alternates between the old node and the stopping member. The timeouts end the attempts on either of them."""
     old, stopping, _ = OUTDATED
-    spec = ClusterSpec(3, 1, replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"), version_compatibility="25.03")
+    spec = ClusterSpec(3, 1, replace(V1_16_2, kube_ovn="v1.12.11", ovs="3.1"), version_compatibility="25.03")
     with closing(SimulatedExecutor(spec)) as lab:
         plan = guarded.remove(lab.view(), old)
         first_roll = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))

@@ -8,7 +8,8 @@ from contextlib import closing
 
 import pytest
 
-from harness.cluster.spec import TODAY, ClusterSpec
+from ci.pinned import V1_16_2
+from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -28,7 +29,7 @@ BUDGETS = {
 @pytest.fixture(scope="module", params=[20, pytest.param(2000, marks=pytest.mark.slow)])
 def fleet(request):
     nodes = tuple((f"node{index}", f"10.0.{index // 250}.{index % 250 + 1}") for index in range(request.param))
-    with closing(SimulatedExecutor(ClusterSpec(spares=len(nodes) - 3, nodes=nodes, versions=TODAY))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(spares=len(nodes) - 3, nodes=nodes, versions=V1_16_2))) as lab:
         yield lab
 
 

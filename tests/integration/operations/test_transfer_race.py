@@ -10,13 +10,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from fake_kube import leader_checker
 from fake_kube.profile import DuplicateLeader, kube_ovn_profile
 from harness import scenario
 from harness.cli.commands import _stop
 from harness.cluster import DATABASES, Database, _transfer_risk, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.safety_rules import OTHERS_HEALTHY, SafetyRule
@@ -29,7 +30,7 @@ from harness.util.tagged_text import find_tag
 from tests.support.operations.operators import Operators
 from tests.support.truth.routes import ROUTES, Scenario, measure
 
-CHART_V1 = ClusterSpec(spares=1, versions=TODAY)
+CHART_V1 = ClusterSpec(spares=1, versions=V1_16_2)
 CHART_V2 = replace(CHART_V1, chart_v2=True, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 A, B, C, SPARE = CHART_V1.node_names()
 SEEDS = {"apply": 1, "plan.sh": 1, "guide": 0, "commands": 0}
@@ -48,7 +49,7 @@ def lab():
 
 
 def create_lab(release, *edits):
-    return closing(SimulatedExecutor(replace(CHART_V1, versions=replace(TODAY, kube_ovn=release)), Tape(edits=edits)))
+    return closing(SimulatedExecutor(replace(CHART_V1, versions=replace(V1_16_2, kube_ovn=release)), Tape(edits=edits)))
 
 
 def count_restarts(lab):
@@ -132,7 +133,7 @@ def test_route_keeps_quorum_if_every_transfer_stops_former_leader(route, verb, s
 
 @pytest.mark.parametrize(("release", "is_checked"), [("v1.16.2", True), ("v1.16.3", False)])
 def test_printed_restart_checks_health_before_transfer_that_can_stop_pod(release, is_checked):
-    versions = replace(TODAY, kubernetes=(1, 20), kube_ovn=release)
+    versions = replace(V1_16_2, kubernetes=(1, 20), kube_ovn=release)
     with closing(SimulatedExecutor(replace(CHART_V1, versions=versions))) as lab:
         view = lab.view()
     step = KeepPodForLast(C)

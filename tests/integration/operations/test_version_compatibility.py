@@ -8,15 +8,16 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import executors
 from harness.cluster import CENTRAL, Database, health, nb_leader
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.steps import RollNextPod
 from tests.support.operations.operators import Operators
 
-SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
 REPLACE = ("replace", LEADER, "--with", SPARE)
 REMOVE = ("remove", LEADER)

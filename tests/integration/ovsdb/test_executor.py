@@ -15,10 +15,11 @@ from pathlib import Path
 import psutil
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, WaitTimeout
 from harness.executors.ovsdb import linux, run_directories
@@ -120,7 +121,7 @@ def test_view_reports_version_of_installed_ovsdb_server(create_executor: Executo
     program = shutil.which("ovsdb-server", path=search_path())
     assert program is not None
     release = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
-    assert f"(Open vSwitch) {create_executor(1, versions=TODAY).view().versions.ovs}" in release
+    assert f"(Open vSwitch) {create_executor(1, versions=V1_16_2).view().versions.ovs}" in release
 
 
 def test_executor_rejects_invalid_time_scale_and_unknown_version() -> None:
@@ -375,7 +376,7 @@ CHILD_SCRIPT = """
 import sys
 from harness.executors.ovsdb import OvsdbExecutor
 from harness.executors.ovsdb import run_directories
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 
 create = run_directories.make_run_directory
 def create_and_print():

@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from ci import mutant_records
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from ci.pinned import V1_16_2
 from harness.addons.gate.mutation._subjects import build_mutant_subject
 from harness.addons.gate.mutation.clusters import mutant_clusters
 from harness.addons.gate.subject import Subject, built_in_subjects
@@ -38,7 +38,7 @@ def test_every_survivor_is_in_exactly_one_row() -> None:
 
 
 def has_failed_on_old_release(subject: Subject) -> bool:
-    versions = replace(CURRENT_PROFILES[0], kube_ovn="v1.11.17", ovs="2.17.10")
+    versions = replace(V1_16_2, kube_ovn="v1.11.17", ovs="2.17.10")
     return single_run.run(subject.case(subject.select_clusters([versions])[0])).has_failed
 
 

@@ -15,11 +15,12 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.script_campaign import FAULTS, SCRIPT_REQUEST
 from harness.addons.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
 from harness.cluster import DATABASES, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.invariants import OperatorAction, Violation
 from harness.invariants.procedure import QuorumMargin
 from harness.procedures import steps
@@ -101,7 +102,7 @@ def dump_procedure(procedure: Procedure) -> dict[str, Any]:
 
 def load_procedure(state: dict[str, Any]) -> Procedure:
     """Build a procedure from a stored state or a known failure, where nodes are numbered from 1."""
-    spec = ClusterSpec(members=state["members"], versions=TODAY)
+    spec = ClusterSpec(members=state["members"], versions=V1_16_2)
     names = dict(enumerate(spec.node_names(), 1))
     operations = tuple(Operation(**{**fields, "node": names[fields["node"]]}) for fields in state["operations"])
     return Procedure(spec, operations, state["fault"], names[state["target"]], state["after"])
@@ -109,7 +110,7 @@ def load_procedure(state: dict[str, Any]) -> Procedure:
 
 def generate(seed: int) -> Procedure:
     rng = random.Random(seed)
-    spec = ClusterSpec(members=rng.choice((3, 3, 3, 4, 5)), versions=TODAY)
+    spec = ClusterSpec(members=rng.choice((3, 3, 3, 4, 5)), versions=V1_16_2)
     nodes = rng.sample(spec.node_names(), rng.choice((2, 3)))
     operations = []
     for node in nodes:

@@ -25,12 +25,13 @@ from types import SimpleNamespace
 from kubernetes import client, config, watch
 from urllib3.exceptions import ProtocolError
 
+from ci.pinned import V1_16_2
 from harness import scenario
 from harness.addons.lab import practice
 from harness.addons.lab import workspace as surroundings
 from harness.addons.lab.server.app import ApiServer
 from harness.cluster import Database, kube_objects
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.procedures import documented, guarded
 from tests.support.lab import real_kubernetes
@@ -135,7 +136,7 @@ def running_controller_pods(lab):
 def measure(directory, procedure_name, api):
     with ExitStack() as stack:
         real = stack.enter_context(real_kubernetes.start_api_server()) if api == "real" else None
-        spec = ClusterSpec(spares=1, versions=replace(TODAY, kubernetes=(1, 34)), time_scale=1.0)
+        spec = ClusterSpec(spares=1, versions=replace(V1_16_2, kubernetes=(1, 34)), time_scale=1.0)
         lab = stack.enter_context(closing(OvsdbExecutor(spec, loopback=True)))
         practice.prepare(lab)
         server = None if real else stack.enter_context(closing(ApiServer(lab, 1.0)))

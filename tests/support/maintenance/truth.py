@@ -15,11 +15,12 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any
 
+from ci.pinned import V1_16_2
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, Versions
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.errors import OvnswapError
 from harness.procedures._stop.live import check_live_stop
 from harness.tape import Tape
@@ -69,7 +70,7 @@ def choose_state(seed: int) -> dict[str, Any]:
     """Return a random cluster, the events that disturb it, and the nodes to stop."""
     rng = random.Random(seed)
     members = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
-    versions = rng.choice((TODAY, EXAMPLE_VERSIONS))
+    versions = rng.choice((V1_16_2, EXAMPLE_VERSIONS))
     names = ClusterSpec(members=members).node_names()[:members]
     events = []
     for _ in range(rng.choice((0, 1, 1, 1, 2, 2, 3))):

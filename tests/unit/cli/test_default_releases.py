@@ -13,11 +13,13 @@ from pathlib import Path
 import pytest
 
 from harness.cli.commands import gate
+from harness.cluster.spec import TODAY
 from harness.errors import BadInput
 from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
 from tests.support.messages import labeled, mentions
 
-CURRENT_RELEASES = "Kubernetes 1.36, Kube-OVN v1.16.2, OVS 3.5.4"
+KUBERNETES = "Kubernetes {}.{}".format(*TODAY.kubernetes)
+CURRENT_RELEASES = f"{KUBERNETES}, Kube-OVN {TODAY.kube_ovn}, OVS {TODAY.ovs}"
 ORIGINAL_RELEASES = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
 REMOVE = ("rehearse", "remove", OLD_NODE)
 
@@ -26,9 +28,9 @@ REMOVE = ("rehearse", "remove", OLD_NODE)
     ("options", "releases"),
     [
         ("--calm", CURRENT_RELEASES),
-        ("--calm --kubernetes 1.30", CURRENT_RELEASES.replace("1.36", "1.30")),
+        ("--calm --kubernetes 1.30", CURRENT_RELEASES.replace(KUBERNETES, "Kubernetes 1.30")),
         ("--calm --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", ORIGINAL_RELEASES),
-        ("--calm --kube-ovn v1.14.20", "Kubernetes 1.36, Kube-OVN v1.14.20, OVS 3.3.5"),
+        ("--calm --kube-ovn v1.14.20", f"{KUBERNETES}, Kube-OVN v1.14.20, OVS 3.3.5"),
         ("--calm --kube-ovn v1.16.2 --seed 7", "Kubernetes 1.20, Kube-OVN v1.16.2, OVS 3.1"),
         ("--calm --seed 7", ORIGINAL_RELEASES),
         ("--at 2:after:crash@kube-ovn-control-plane", ORIGINAL_RELEASES),
@@ -91,4 +93,4 @@ def test_current_releases_decide_gate_for_procedure_and_export(tmp_path: Path, m
     )
     for subject in ("guarded:remove", save_plan(tmp_path / "plan.md")):
         ovnswap("gate", subject)
-    assert [profile.kubernetes for profile in first] == [(1, 36), (1, 36)]
+    assert first == [TODAY, TODAY]

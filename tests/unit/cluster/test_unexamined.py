@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
 from harness.cluster._unexamined import describe_unexamined
-from harness.cluster.spec import TODAY
 
 
 def test_describe_unexamined_is_empty_for_default_profiles() -> None:
@@ -14,10 +14,10 @@ def test_describe_unexamined_is_empty_for_default_profiles() -> None:
 
 
 def test_describe_unexamined_is_empty_if_release_is_unknown() -> None:
-    assert describe_unexamined([replace(TODAY, kube_ovn="")]) == ""
+    assert describe_unexamined([replace(V1_16_2, kube_ovn="")]) == ""
 
 
 def test_describe_unexamined_names_each_unexamined_release_once() -> None:
-    newer = replace(TODAY, kube_ovn="v1.20.3")
-    sentence = describe_unexamined(iter([replace(TODAY, kubernetes=(1, 60)), newer, TODAY, newer]))
+    newer = replace(V1_16_2, kube_ovn="v1.20.3")
+    sentence = describe_unexamined(iter([replace(V1_16_2, kubernetes=(1, 60)), newer, V1_16_2, newer]))
     assert sentence == "ovnswap has not been checked against Kube-OVN v1.20.3 and Kubernetes 1.60"

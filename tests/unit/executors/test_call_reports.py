@@ -5,9 +5,10 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import executors, scenario
 from harness.cluster import CENTRAL
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executor import MUTATING_METHODS
 from harness.executors._call_reports import FAULT_METHODS, POLLING_METHODS, enable_call_reports
 from harness.executors.kind.executor import KindExecutor
@@ -15,7 +16,7 @@ from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.runner.executor_wrapper import ExecutorWrapper
 
-SPEC = ClusterSpec(versions=TODAY)
+SPEC = ClusterSpec(versions=V1_16_2)
 NODE = SPEC.node_names()[2]
 UNREPORTED = {
     "they only read": """

@@ -7,10 +7,11 @@ from importlib import import_module
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl, file_damage
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.procedures._stop.live import check_stop_once
@@ -37,7 +38,7 @@ class ForwardingExecutor:
 
 @pytest.fixture
 def simulator():
-    with closing(executors.create("sim", ClusterSpec(versions=TODAY))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_16_2))) as lab:
         yield lab
 
 

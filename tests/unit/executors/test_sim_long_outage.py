@@ -6,8 +6,9 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, Tape, create_cluster
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
 
 SAMPLE_SECONDS = 10
 
@@ -27,12 +28,12 @@ def find_longest_back_off(spec: ClusterSpec, lost: tuple[str, ...], survivor: st
 
 @pytest.mark.parametrize("compatibility", ["", CHART_V2_VERSION_COMPATIBILITY], ids=["liveness-kill", "script-exit"])
 def test_survivor_waits_five_minutes_to_restart_without_quorum(compatibility: str) -> None:
-    spec = ClusterSpec(members=4, spares=0, versions=TODAY, version_compatibility=compatibility)
+    spec = ClusterSpec(members=4, spares=0, versions=V1_16_2, version_compatibility=compatibility)
     first, survivor, _, last = spec.node_names()
     assert 290 <= find_longest_back_off(spec, (first, last), survivor) <= 320
 
 
 def test_survivor_does_not_back_off_with_quorum() -> None:
-    spec = ClusterSpec(members=4, spares=0, versions=TODAY)
+    spec = ClusterSpec(members=4, spares=0, versions=V1_16_2)
     first, survivor, *_ = spec.node_names()
     assert find_longest_back_off(spec, (first,), survivor) == 0

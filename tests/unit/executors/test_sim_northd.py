@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
 from harness.addons.gate.result import find_long_stall
 from harness.cluster import Database, nb_leader
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.sim import _northd_connections
 from harness.executors.sim._northd_connections import Backoff
@@ -22,7 +23,7 @@ from harness.runner import Runner
 from harness.scenario import leader
 from harness.tape import Tape
 
-SPEC = ClusterSpec(spares=1, versions=TODAY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 SPARE = SPEC.node_names()[-1]
 
 
@@ -69,7 +70,7 @@ def test_early_transfer_prevents_stall_if_lock_cannot_be_moved(verb: str, monkey
 @pytest.mark.slow
 def test_rehearsal_reports_backoff_but_gate_does_not_count_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_northd_connections.NorthdConnections, "update", lambda _self, now, _preferred: now % 100 < 60)
-    variant = ClusterVariant(3, NEW, True, TODAY)
+    variant = ClusterVariant(3, NEW, True, V1_16_2)
     summary = single_run.run(Case(PlanRequest("guarded", "add", SPARE), SPEC))
     assert summary.verdict is Verdict.DONE
     assert summary.stalls[1] >= 39

@@ -6,11 +6,12 @@ from collections.abc import Callable
 
 import pytest
 
+from ci.pinned import V1_16_2
 from fake_kube import start_script as script
 from fake_kube.profile import kube_ovn_profile
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executors.base_runtime import ResultCallback
 from harness.executors.sim._remote_queries import TOOL_START_SECONDS, RemoteQueries
 from harness.executors.sim.machine import SimulatedMachine
@@ -19,7 +20,7 @@ from harness.tape import Edit, Tape
 from tests.support.truth.lab import Lab
 
 NB = Database.NB
-SPEC = ClusterSpec(members=5, spares=0, versions=TODAY)
+SPEC = ClusterSpec(members=5, spares=0, versions=V1_16_2)
 A, B, C, D, E = SPEC.node_names()
 SLOWEST = len(TOOL_START_SECONDS) - 1
 
@@ -115,7 +116,7 @@ def test_cluster_id_lookup_waits_for_each_unresponsive_server(fault: FaultKind) 
 @pytest.mark.parametrize("does_leader_move", [False, True])
 def test_first_node_without_files_bootstraps_if_leader_moves_during_lookup(does_leader_move: bool) -> None:
     """The leader moves from the last address to one that the lookup has already queried."""
-    spec = ClusterSpec(members=3, spares=0, versions=TODAY)
+    spec = ClusterSpec(members=3, spares=0, versions=V1_16_2)
     choice = f"tool starts: {A}"
     schedule = Tape(edits=[Edit(choice, 2, SLOWEST)])
     lab = Lab(spec, schedule)

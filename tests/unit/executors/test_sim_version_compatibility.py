@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import CENTRAL, Database
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.lab import Lab
 from harness.scenario import leader, move_leadership_away
 
 
 @pytest.mark.parametrize(("value", "restarts"), [(CHART_V2_VERSION_COMPATIBILITY, True), ("", False)])
 def test_ovn_version_compatibility_makes_pod_crash_if_node_ips_omits_nb_leader(value: str, restarts: bool) -> None:
-    spec = ClusterSpec(versions=TODAY, version_compatibility=value)
+    spec = ClusterSpec(versions=V1_16_2, version_compatibility=value)
     old, *_ = spec.node_names()
     with Lab("sim").closing(spec) as lab:
         assert leader(lab, Database.NB) == old

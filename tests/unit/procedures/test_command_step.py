@@ -13,10 +13,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster, scenario
 from harness.addons.lab.server.app import KUBECONFIG_NAME
 from harness.cluster.faults import FaultPlan
-from harness.cluster.spec import TODAY
 from harness.errors import ExitCode, StepFailed
 from harness.operations._custom import local_commands
 from harness.procedures import steps
@@ -47,7 +47,7 @@ def _no_command_runs(tmp_path, monkeypatch):
 
 @pytest.fixture
 def cluster():
-    with closing(create_cluster("sim", ClusterSpec(members=3, versions=TODAY))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_16_2))) as lab:
         yield lab
 
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster, run, scenario
-from harness.cluster.spec import TODAY
 from harness.errors import NothingToDo
 from harness.procedures import guarded
 from tests.support.paths import ROOT
@@ -50,7 +50,7 @@ def assert_procedure_finishes(cluster, verb: str, node: str) -> None:
     ],
 )
 def test_example_resumes_after_step(verb, node, last_title):
-    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=V1_16_2))) as cluster:
         run_first_steps(cluster, verb, node, last_title)
 
         assert_procedure_finishes(cluster, verb, node)
@@ -58,7 +58,7 @@ def test_example_resumes_after_step(verb, node, last_title):
 
 @pytest.mark.parametrize("last_title", ["back up sb", "roll pod 1 of 5", "roll pod 3 of 5", "roll pod 4 of 5"])
 def test_example_resumes_after_old_node_is_lost(last_title):
-    with closing(create_cluster("sim", ClusterSpec(members=5, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_16_2))) as cluster:
         run_first_steps(cluster, "remove", B, last_title)
         scenario.power_off(cluster, B)
 
@@ -66,7 +66,7 @@ def test_example_resumes_after_old_node_is_lost(last_title):
 
 
 def test_example_removes_member_whose_node_object_is_deleted():
-    with closing(create_cluster("sim", ClusterSpec(members=5, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_16_2))) as cluster:
         address = cluster.view().node(B).address
         scenario.power_off(cluster, B)
         cluster.delete_node(B)

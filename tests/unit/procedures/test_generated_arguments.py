@@ -12,9 +12,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, Plan, create_cluster, run
 from harness.cluster import CENTRAL, Database
-from harness.cluster.spec import TODAY
 from harness.errors import OvnswapError
 from harness.procedures import steps
 from harness.procedures.plan import Target, load
@@ -87,7 +87,7 @@ def test_step_is_saved_and_printed_as_valid_shell(cls, data):
 @given(data=st.data())
 def test_step_reaches_its_goal_or_stops_with_clear_error(cls, data):
     step = data.draw(generate(cls))
-    spec = ClusterSpec(members=3, spares=1, versions=TODAY)
+    spec = ClusterSpec(members=3, spares=1, versions=V1_16_2)
     with closing(create_cluster("sim", spec)) as cluster, suppress(OvnswapError):
         run(cluster, build_plan(step))
         assert step.pending(cluster.view()) is None
@@ -96,14 +96,14 @@ def test_step_reaches_its_goal_or_stops_with_clear_error(cls, data):
 @settings(max_examples=20)
 @given(workload=st.sampled_from([CENTRAL, "kube-ovn-controller"]), values=st.lists(st.integers(1, 200), min_size=1))
 def test_zero_restores_min_ready_seconds_after_any_values(workload, values):
-    with closing(create_cluster("sim", ClusterSpec(members=3, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=3, versions=V1_16_2))) as cluster:
         for seconds in (*values, 0):
             steps.SetMinReadySeconds(workload, seconds).act(cluster, cluster.view())
             assert cluster.view().workload(workload).min_ready_seconds == seconds
 
 
 def test_min_ready_seconds_must_be_below_progress_deadline():
-    with closing(create_cluster("sim", ClusterSpec(versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_16_2))) as cluster:
         run(cluster, build_plan(steps.SetMinReadySeconds(CENTRAL, 599)))
         with pytest.raises(OvnswapError, match="progressDeadlineSeconds"):
             run(cluster, build_plan(steps.SetMinReadySeconds(CENTRAL, 600)))

@@ -8,8 +8,8 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, ClusterView, create_cluster
-from harness.cluster.spec import TODAY
 from harness.procedures import guarded, steps
 from tests.support.paths import ROOT
 from tests.support.views import A, B, C, D
@@ -59,7 +59,7 @@ def format_step(step: steps.Step, view: ClusterView) -> str:
 
 @pytest.mark.parametrize(("verb", "nodes"), [("remove", [C]), ("add", [D]), ("replace", [C, D])])
 def test_docstring_lists_every_step_of_plan_with_reason(verb, nodes):
-    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=V1_16_2))) as cluster:
         view = cluster.view()
     plan = getattr(guarded, verb)(view, *nodes)
 

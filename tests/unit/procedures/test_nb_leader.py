@@ -8,12 +8,13 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
 from harness.addons.gate.stages import READING_SECONDS
 from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import CENTRAL, Database, kube_objects, nb_leader
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterSpec
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import LabExecutor, Reply
 from harness.executors.sim.executor import SimulatedExecutor
@@ -31,7 +32,7 @@ from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.scenario import leader, swap, wait_until_healthy
 from harness.tape import Tape
 
-SPEC = ClusterSpec(spares=1, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
 NAME, POD_IP = "OVN_VERSION_COMPATIBILITY", {"name": "POD_IP", "valueFrom": {}}
 
@@ -110,7 +111,7 @@ def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
             return Reply(0, "") if database is Database.SB else self.inner.move_leadership(database, via)
 
     # On this release, the runner does not wait for the leader checker, so the step lasts for more than four attempts.
-    with Lab("sim").closing(replace(SPEC, versions=replace(TODAY, kube_ovn="v1.16.3"))) as lab:
+    with Lab("sim").closing(replace(SPEC, versions=replace(V1_16_2, kube_ovn="v1.16.3"))) as lab:
         plan = until_first_roll(lab)
         Runner(lab, replace(plan, steps=plan.steps[:-3])).run()
         Runner(IgnoresTransfers(lab), replace(plan, steps=plan.steps[-1:])).run()
@@ -171,14 +172,14 @@ def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_dele
 @pytest.mark.parametrize("old_node", [LEADER, SECOND, THIRD])
 def test_removal_needs_no_election_if_ovs_always_chooses_same_successor(old_node: str) -> None:
     """In OVS 3.1, leadership alternates between two members. These can be the old node and the next one to restart."""
-    spec = ClusterSpec(spares=1, versions=replace(TODAY, kube_ovn="v1.12.11", ovs="3.1"))
+    spec = ClusterSpec(spares=1, versions=replace(V1_16_2, kube_ovn="v1.12.11", ovs="3.1"))
     with Lab("sim").closing(spec, Tape(seed=1)) as lab:
         outcome = swap(lab, guarded.remove(lab.view(), old_node))
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
 
 
 def test_runner_moves_nb_leader_for_northd_while_replaced_pod_is_still_terminating() -> None:
-    variant = ClusterVariant(4, NEW, True, TODAY)
+    variant = ClusterVariant(4, NEW, True, V1_16_2)
     (subject,) = built_in_subjects("guarded:add")
     summary = single_run.run(subject.case(variant, 1, READING_SECONDS))
     assert summary.verdict is Verdict.DONE

@@ -10,8 +10,9 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, Plan, Refused, create_cluster, resumable, run, scenario
-from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY
+from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
 from harness.errors import ExitCode, NothingToDo, StepFailed
 from harness.procedures import guarded, steps
 from harness.runner.journal import MemoryJournal
@@ -146,7 +147,7 @@ def test_function_name_must_contain_verb():
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [6, 9, 12, 14, 15, 16, 19, 21, 25, 28])
 def test_example_replacement_finishes_after_interruption(count):
-    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=3, spares=1, versions=V1_16_2))) as cluster:
         plan = replace_node(cluster.view(), B, D)
         run(cluster, replace(plan, steps=plan.steps[:count]))
 
@@ -159,7 +160,7 @@ def test_example_replacement_finishes_after_interruption(count):
 
 def test_journal_records_skipped_steps():
     journal = MemoryJournal()
-    with closing(create_cluster("sim", ClusterSpec(members=5, versions=TODAY))) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_16_2))) as cluster:
         scenario.power_off(cluster, C)
         plan = remove_after_sleep(cluster.view(), C)
         run(cluster, replace(plan, steps=plan.steps[:1]), journal=journal)
@@ -197,7 +198,7 @@ def test_scenario_uses_start_guard_unless_plan_stands_for_manual_commands(name, 
     # RollNextPod also moves the leader of nb to a listed member, which would hide a missing guard.
     for name_in_rollout in ("transfer_leadership_away", "recheck_leaders"):
         monkeypatch.setattr(f"harness.procedures.steps.rollout.{name_in_rollout}", lambda *_args, **_options: None)
-    spec = ClusterSpec(members=3, versions=TODAY, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
+    spec = ClusterSpec(members=3, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
     with closing(create_cluster("sim", spec)) as cluster:
         plan = replace(remove_plainly(cluster.view(), scenario.target(cluster, "leads-both")), procedure=name)
 

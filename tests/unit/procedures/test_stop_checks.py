@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
@@ -16,7 +17,7 @@ from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import WARN, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures._stop.checks import check_deletion, is_allowed
 from harness.procedures._stop.live import check_live_stop
@@ -34,7 +35,7 @@ def create_lab():
     labs = []
 
     def create(members: int = 3):
-        labs.append(executors.create("sim", ClusterSpec(members=members, spares=1, versions=TODAY)))
+        labs.append(executors.create("sim", ClusterSpec(members=members, spares=1, versions=V1_16_2)))
         return labs[-1]
 
     yield create
@@ -166,7 +167,7 @@ def test_stop_is_refused_if_member_might_not_return(create_lab, problem: str) ->
 
 @pytest.mark.slow
 def test_check_stop_reads_collected_file(tmp_path) -> None:
-    with closing(executors.create("sim", ClusterSpec(versions=TODAY))) as lab:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_16_2))) as lab:
         text = create_fake_kubectl(lab, tmp_path).collect().stdout
     (path := tmp_path / "cluster.txt").write_text(text)
     assert ovnswap("check", "stop", A, str(path)).exit_code == ExitCode.OK

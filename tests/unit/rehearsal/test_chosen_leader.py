@@ -5,9 +5,10 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures import guarded
 from harness.procedures.request import PlanRequest
@@ -19,7 +20,7 @@ NODES = ClusterSpec(spares=1).node_names()
 
 
 def create_lab(*begin, seed=None):
-    spec = ClusterSpec(spares=1, versions=TODAY, begin=begin)
+    spec = ClusterSpec(spares=1, versions=V1_16_2, begin=begin)
     return closing(open_lab(Case(PlanRequest("guarded", "remove", ""), spec, seed=seed)))
 
 

@@ -6,7 +6,8 @@ from contextlib import closing
 
 import pytest
 
-from harness.cluster.spec import TODAY, ClusterSpec
+from ci.pinned import V1_16_2
+from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Remove
 from harness.rehearsal import single_run
@@ -16,7 +17,7 @@ from harness.rehearsal.single_run import Verdict
 
 LEADER, SPARE = "kube-ovn-control-plane", "kube-ovn-control-plane4"
 REPLACEMENT = PlanRequest("guarded", "replace", LEADER, SPARE)
-CLUSTER = ClusterSpec(members=3, spares=1, versions=TODAY)
+CLUSTER = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 
 
 @pytest.mark.slow

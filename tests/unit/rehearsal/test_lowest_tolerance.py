@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from ci.pinned import V1_13_15, V1_16_2
 from harness.cluster import ClusterView, Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
@@ -99,7 +99,7 @@ def test_fault_pairs_keep_tolerance_of_injection_point() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("versions", CURRENT_PROFILES[:2], ids=["current", "older"])
+@pytest.mark.parametrize("versions", [V1_16_2, V1_13_15], ids=["current", "older"])
 @pytest.mark.parametrize("verb", REQUESTS)
 def test_first_round_hits_every_step_with_forecast_of_zero_at_tolerance_zero(verb: str, versions: Versions) -> None:
     case = Case(REQUESTS[verb], replace(LAB, versions=versions))
@@ -131,7 +131,7 @@ def test_first_round_hits_every_step_with_forecast_of_zero_at_tolerance_zero(ver
 @pytest.mark.slow
 def test_fault_lands_in_restart_that_ends_between_two_polls(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.executors.sim.executor.POLL_INTERVAL", 20.0)
-    case = Case(REQUESTS["replace"], replace(LAB, versions=CURRENT_PROFILES[0]))
+    case = Case(REQUESTS["replace"], replace(LAB, versions=V1_16_2))
     points = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE]
     assert [point.title for point in points] == ["roll pod 2 of 3", "roll pod 3 of 3"]
     assert single_run.run(single_faults(case, points, [get_fault("restart")])[0]).without > 0

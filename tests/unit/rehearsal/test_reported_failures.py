@@ -8,7 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster.spec import TODAY, ClusterSpec
+from ci.pinned import V1_16_2
+from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
@@ -29,7 +30,7 @@ LOST_ENTRY = "S5: 9 s: nb server 08f5 is the leader of term 4 but lacks a commit
 
 
 def summary(verdict: Verdict, *reasons: str, ovs: str = "3.5", seconds: float = 0.0) -> RunSummary:
-    spec = ClusterSpec(versions=replace(TODAY, ovs=ovs))
+    spec = ClusterSpec(versions=replace(V1_16_2, ovs=ovs))
     case = Case(PlanRequest("guarded", "remove", THIRD), spec, (PlannedFault.parse(f"9:before:restart@{SECOND}"),))
     return RunSummary(case, verdict, reasons, (), (seconds, seconds), seconds, seconds, 0, (), "", 0.0)
 

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate.subject import request_for_plan
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.procedures import documented, steps
 from harness.procedures.request import PlanRequest
@@ -78,7 +79,7 @@ def test_explanation_of_lost_data_cites_only_earlier_outage(lost_at, is_lasting,
     """The run has a short outage in its first minute, and a lasting outage several minutes later."""
     explain, lost = FailureExplainer.explain, Violation("S5", "an entry is lost", at=lost_at)
     monkeypatch.setattr(FailureExplainer, "explain", lambda self, found, end: explain(self, [*found, lost], end))
-    spec = ClusterSpec(spares=1, versions=replace(TODAY, kube_ovn="v1.15.9"))
+    spec = ClusterSpec(spares=1, versions=replace(V1_16_2, kube_ovn="v1.15.9"))
     summary = single_run.run(Case(PlanRequest("documented", "remove", spec.node_names()[2]), spec, pace=2))
     outage = summary.explanation.problem.partition("before that")[2]
     assert ("still had none" in outage, "lost quorum at 0:" in outage) == (is_lasting, not is_lasting)

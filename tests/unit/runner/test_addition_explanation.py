@@ -8,13 +8,14 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from examples.procedures import from_steps
 from harness import Plan, executors, scenario
 from harness.addons.gate.cluster_matrix import cluster_variants
 from harness.addons.gate.result import describe_long_stall
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.invariants.liveness import Terminates
 from harness.procedures import steps
 from harness.procedures.planning import lookup
@@ -28,7 +29,7 @@ from harness.runner._explain.stalls import find_longest_stall
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 
-SPEC = ClusterSpec(members=2, spares=1, versions=TODAY)
+SPEC = ClusterSpec(members=2, spares=1, versions=V1_16_2)
 NEW = SPEC.node_names()[-1]
 GUIDE = (ROOT / remedies.PROCEDURE_GUIDE).read_text(encoding="utf-8")
 

@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import Plan, executors, scenario
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster._runs.pod_stops import StopReason, read_pod_stops
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused, StepFailed
 from harness.procedures import guarded, steps
 from harness.procedures.planning import lookup
@@ -30,7 +31,7 @@ from harness.runner._explain.failure import FailureExplainer
 from tests.support.cli import ovnswap
 from tests.support.generated.explanations import run_edited
 
-SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, OvnswapError, Plan, create_cluster, resumable, scenario
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster.spec import TODAY
 from harness.invariants.actions import OPERATOR
 from harness.procedures import guarded, steps
 from harness.procedures.planning import lookup
@@ -23,7 +23,7 @@ from harness.runner._explain.failure import FailureExplainer
 from harness.runner._explain.trace import RunTrace
 from tests.support.views import B, C, D
 
-SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 NEVER_FINISHES = steps.AwaitPodOn(D)
 
 

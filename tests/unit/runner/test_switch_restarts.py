@@ -11,11 +11,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, Plan, Tape, run, scenario
 from harness.cluster import ClusterView
 from harness.cluster._ovs_restart.counting import RestartCounter, SwitchRestarts, watch_switches
 from harness.cluster.kube_objects import parse_pod
-from harness.cluster.spec import TODAY
 from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded, steps
@@ -31,7 +31,7 @@ from harness.report.plan_markdown import format_workload_impact
 from harness.report.plan_text import summary_lines
 from tests.support.operations.backend_adapter import connect_kube_executor
 
-SPEC = ClusterSpec(members=3, spares=2, versions=TODAY)
+SPEC = ClusterSpec(members=3, spares=2, versions=V1_16_2)
 NODES = SPEC.node_names()
 SET_ADDRESSES = steps.SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", SPEC.addresses()[2::-1])
 ROLLOUT = (SET_ADDRESSES, steps.RestartOutdated("ovs-ovn", 2))

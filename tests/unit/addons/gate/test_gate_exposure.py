@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_15, V1_16_2
 from harness.addons.gate import script_campaign
 from harness.addons.gate._cases.first_round import split_first_round
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.report.github import format_job_summary
 from harness.addons.gate.report.text import format_gate_report, gate_data
@@ -44,7 +45,7 @@ def script_path(tmp_path: Path) -> Path:
 def test_first_round_includes_every_step_that_lowers_tolerance_on_any_cluster() -> None:
     (subject,) = built_in_subjects("guarded:remove")
     variants = [
-        variant for variant in select_applicable_clusters(subject, CURRENT_PROFILES[:2])[0] if variant.members == 3
+        variant for variant in select_applicable_clusters(subject, (V1_16_2, V1_13_15))[0] if variant.members == 3
     ]
     cases = list(generate_single_fault_cases(subject, [variants[0], variants[-1]]))
     first_round, others = split_first_round(cases)
@@ -73,7 +74,7 @@ def test_gate_reports_exposure_of_plan_without_failing_it() -> None:
 @pytest.mark.slow
 def test_script_fault_at_lowest_tolerance_costs_quorum(script_path: Path) -> None:
     script = script_campaign.Script(script_path, (), script_path.read_bytes())
-    case = script_campaign.build_script_case(script_path, ClusterSpec(versions=CURRENT_PROFILES[0]), None, ())
+    case = script_campaign.build_script_case(script_path, ClusterSpec(versions=V1_16_2), None, ())
     baseline = script.run(case, lambda: False)
     exposure = measure_script_exposure(baseline)
     assert exposure is not None

@@ -104,5 +104,5 @@ def test_each_hazard_of_replacement_runs_before_first_fault():
 def test_exported_runbook_gets_every_release_with_matching_kubernetes():
     (subject,) = subjects_from_file(exported(), "plan.md")
     profiles = select_export_profiles(subject, VERSION_PROFILES)
-    assert sorted(profile.kube_ovn for profile in profiles) == sorted(RELEASES)
+    assert sorted(profile.kube_ovn for profile in profiles) == sorted(profile.kube_ovn for profile in VERSION_PROFILES)
     assert len({profile.kubernetes >= (1, 22) for profile in profiles}) == 1

@@ -15,10 +15,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster
 from harness.cluster._logs.certificates import parse_bundle_digest, parse_chain_check
 from harness.cluster._logs.lines import Severity, add_handshake_peers, parse_log_line
-from harness.cluster.spec import TODAY
 from harness.errors import ExitCode
 from harness.procedures.diagnosis._log_context import _rate
 from tests.support.cli import ovnswap
@@ -203,7 +203,7 @@ def test_parsers_accept_any_text(parts: list[str]) -> None:
 
 @pytest.mark.parametrize("has_all_statuses", [True, False])
 def test_second_leader_in_checker_log_blocks_only_if_statuses_cannot_rule_out_split(has_all_statuses: bool) -> None:
-    with closing(create_cluster("sim", ClusterSpec(versions=TODAY))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_16_2))) as lab:
         view = lab.view()
     line = f"{ago(15)} F0209 08:29:45.1 1 ovn.go:452] found another ovn-sb leader at 172.18.0.4, exiting process"
     message = parse_log_line(line)

@@ -8,17 +8,18 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.addons.gate._baselines.approvals import _describe_version
 from harness.addons.gate.subject import Subject
 from harness.addons.lab._stubs import Stub, use_stubs
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import ovnswap
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
-SPEC = ClusterSpec(spares=1, versions=TODAY)
+SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 FIRST, SECOND, OLD, NEW = SPEC.node_names()
 APPLY = f"ovnswap apply replace {OLD} --with {NEW} --backend kube --context prod --yes"
 WRAPPER = f"""\

@@ -29,7 +29,9 @@ NEXT_MINOR = f"v1.{releases.parse_release(releases.NEWEST_KUBE_OVN[-1])[0] + 1}.
 
 @pytest.mark.parametrize("release", ["v1.9.30", *NEXT_PATCHES[1:], NEXT_MINOR, "v2.0.0"])
 def test_unexamined_kube_ovn_release_causes_warning(release: str) -> None:
-    (warning,) = list_warnings(healthy(3, 1).kube_ovn(release))
+    # The next release may also have a known bug, which gets its own warning.
+    warnings = list_warnings(healthy(3, 1).kube_ovn(release))
+    (warning,) = [text for text in warnings if "kube-ovn-controller" not in text]
     assert release in warning
     assert any(newest in warning for newest in releases.NEWEST_KUBE_OVN)
 
