@@ -87,7 +87,10 @@ def main() -> int:
     environment = os.environ | {"OVN_REWRITE": "1", "OVN_SAMPLE": "all"}
     for name, arguments in _GENERATORS.items():
         print(f"== {name}", flush=True)
-        if subprocess.run([sys.executable, "-m", *arguments], cwd=ROOT, env=environment, check=False).returncode:
+        command = [sys.executable, "-m", *arguments]
+        result = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            print(result.stdout + result.stderr)
             failed.append(name)
     print("== slow records", flush=True)
     _report_slow_records()
