@@ -15,7 +15,7 @@ import yaml
 
 from harness import executors
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.executors.kind import _cluster, _download, _host, executor, faults, installation, lab_script, requirements
 from tests.support.kind.machine import LAB, FakeCluster, Machine, create_machine, replace_cluster
@@ -33,7 +33,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
 
 def test_installer_prefers_kube_ovn_chart_if_available(machine: Machine) -> None:
     chosen = installation.choose_installation()
-    assert (chosen.install, chosen.chart, chosen.version) == ("kube-ovn", "kube-ovn", "v1.16.2")
+    assert (chosen.install, chosen.chart, chosen.version) == ("kube-ovn", "kube-ovn", TODAY.kube_ovn)
 
 
 @pytest.mark.parametrize("missing", ["helm", "openvswitch", "chart"])
