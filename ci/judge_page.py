@@ -14,18 +14,20 @@ import os
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+from ci.pinned import parse_versions
+from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.campaign import ReplayArguments
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.search import shrink
@@ -48,12 +50,12 @@ STORED_RUNS = 3
 README_HEAD = "| Procedure | Nodes | Write stall without faults (s) |"
 
 
-def build_cases() -> list[Case]:
+def build_cases(versions: Versions = TODAY) -> list[Case]:
     """Return a case for each procedure on 3 and 5 nodes. The size includes the node that is added or removed."""
     cases = []
     for nodes in SIZES:
-        full_size = ClusterSpec(members=nodes, spares=1, versions=TODAY)
-        smaller = ClusterSpec(members=nodes - 1, spares=1, versions=TODAY)
+        full_size = ClusterSpec(members=nodes, spares=1, versions=versions)
+        smaller = ClusterSpec(members=nodes - 1, spares=1, versions=versions)
         last, spare = f"{NAME}{nodes}", f"{NAME}{nodes + 1}"
         cases += [Case(PlanRequest(name, "remove", last), full_size, pace=PACE) for name in ("documented", "guarded")]
         cases += [Case(PlanRequest(name, "add", last), smaller, pace=PACE) for name in ("documented", "guarded")]
@@ -85,6 +87,7 @@ def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
         sample = f"a sample of {measurement.tally.runs}" if measurement.tally.runs < len(measurement.plans) else ""
         row = build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
         row["sample"] = {str(case.hits[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]}
+        row["defaultFaults"] = list(FAULTS)
         save_row(row)
 
 
@@ -193,6 +196,16 @@ def summarize(run: RunSummary) -> dict[str, object]:
         "zero": round(run.at_zero),
         "without": round(run.without),
     }
+
+
+def repeat_stored_runs(row: Mapping[str, Any]) -> tuple[dict[str, object], dict[str, object]]:
+    """Repeat the stored runs of ``row`` on its own releases. Return its new ``undisturbed`` and ``sample`` values."""
+    cases = build_cases(parse_versions(row["versions"]))
+    (case,) = (case for case in cases if row_key(identify_case(case)) == row_key(row))
+    sample: dict[str, object] = {
+        fault: summarize(single_run.run(replace(case, hits=(PlannedFault.parse(fault),)))) for fault in row["sample"]
+    }
+    return summarize(single_run.run(case, tell=True)), sample
 
 
 def _serialize_failure(failing: FailureGroup) -> dict[str, Any]:

@@ -8,7 +8,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster.spec import TODAY, ClusterSpec
+from ci.pinned import V1_16_2
+from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
@@ -20,6 +21,8 @@ from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
+pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+
 FIRST, SECOND, THIRD = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3"))
 REMOVE = ("rehearse", "remove", THIRD)
 ONE_CRASH = (*REMOVE, "--faults", "crash", "--runs", "1", "--jobs", "1")
@@ -27,7 +30,7 @@ LOST_ENTRY = "S5: 9 s: nb server 08f5 is the leader of term 4 but lacks a commit
 
 
 def summary(verdict: Verdict, *reasons: str, ovs: str = "3.5", seconds: float = 0.0) -> RunSummary:
-    spec = ClusterSpec(versions=replace(TODAY, ovs=ovs))
+    spec = ClusterSpec(versions=replace(V1_16_2, ovs=ovs))
     case = Case(PlanRequest("guarded", "remove", THIRD), spec, (PlannedFault.parse(f"9:before:restart@{SECOND}"),))
     return RunSummary(case, verdict, reasons, (), (seconds, seconds), seconds, seconds, 0, (), "", 0.0)
 
