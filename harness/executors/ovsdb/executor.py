@@ -426,8 +426,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         try:
             with path.open("rb") as backup:
                 done = subprocess.run(command, stdin=backup, capture_output=True, check=False)
-        except OSError as error:
-            return Reply(1, f"{path}: {error.strerror or error}")
+        except OSError as failure:
+            return Reply(1, f"{path}: {failure.strerror or failure}")
         return _to_reply(done.returncode, done.stdout, done.stderr)
 
     def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
