@@ -156,10 +156,20 @@ class PortOwners:
             if not assignment.is_binding:
                 continue
             self.used.update((assignment.switch, ip) for ip in assignment.ips)
-            # For any other provider, such as macvlan, Kube-OVN allocates only an address.
-            if is_running and assignment.switch and provider.rpartition(".")[2] == _DEFAULT_PROVIDER:
+            if is_running and assignment.switch and _has_port(provider):
                 port_names = tuple(_name_port(name, namespace, provider) for name in names)
                 self.pod_interfaces.append(Interface(f"pod {namespace}/{metadata['name']}", port_names, assignment))
+
+
+def _has_port(provider: str) -> bool:
+    """Return whether ``provider`` is in OVN. For any other, such as macvlan, Kube-OVN allocates only an address.
+
+    An attachment in OVN is ``NAME.NAMESPACE.ovn``. Since v1.16.0, the name of the interface follows if a pod attaches
+    that network more than once (``getPodAttachmentNet`` in pod.go).
+    """
+    parts = provider.split(".")
+    # The first two parts are a name and a namespace, which can be "ovn" too.
+    return parts[-1] == _DEFAULT_PROVIDER or _DEFAULT_PROVIDER in parts[2:]
 
 
 def _name_port(name: str, namespace: str, provider: str) -> str:
