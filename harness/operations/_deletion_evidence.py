@@ -7,7 +7,7 @@ ovn-central writes its logs, and nothing in Kube-OVN deletes them before it is u
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from harness.cluster import DATABASES, ClusterView, Database, Node
 from harness.cluster._deletion_evidence import DeletionEvidence
@@ -31,6 +31,14 @@ _NODE_LOG = "ovn-controller.log"
 """The log that every node has. A listing without it shows another directory, or one that was cleared."""
 
 
+class _Comparison(NamedTuple):
+    """The descriptions of the missing ports and of the denied lists, or "", and whether nb has this cluster's ports."""
+
+    missing: str
+    denial: str
+    serves_cluster: bool
+
+
 class DeletionEvidenceReader:
     """A reader of the evidence for several machines, which checks nb only once. nb must have a leader."""
 
@@ -38,34 +46,55 @@ class DeletionEvidenceReader:
         self._executor = executor
         self._view = view
 
-    def read(self, node: Node) -> DeletionEvidence:
-        names = self._executor.list_logs(node.name) if node.ready else None
-        if names is not None and any(name.startswith(_SERVER_LOGS) for name in names):
-            return DeletionEvidence(has_server_logs=True, nb_problem="")
-        has_server_logs = False if names is not None and _NODE_LOG in names else None
+    def read(self, node: Node, *, is_former_member: bool = False) -> DeletionEvidence:
+        """Return the evidence for ``node``. The logs of a known former member are not needed."""
+        has_server_logs = is_former_member or self._find_server_logs(node)
         try:
-            # The logs may have been lost in a reboot, so nb must not contradict them. Without logs, nb has to decide.
-            nb_problem = self._port_mismatch if has_server_logs is None else self._empty_nb
+            if has_server_logs is False:  # The logs may have been lost in a reboot, so nb must not contradict them.
+                return DeletionEvidence(has_server_logs, self._empty_nb)
+            if is_former_member:
+                problem = self._empty_nb or self._comparison.missing
+                return DeletionEvidence(has_server_logs, problem, "" if problem else self._comparison.denial)
+            if has_server_logs is None:
+                return DeletionEvidence(has_server_logs, self._find_port_mismatch())
         except OvnswapError as error:
-            nb_problem = f"ports NOT CHECKED: {error.seen}"
-        return DeletionEvidence(has_server_logs, nb_problem)
+            return DeletionEvidence(has_server_logs, f"ports NOT CHECKED: {error.seen}")
+        return DeletionEvidence(has_server_logs, nb_problem="")
+
+    def _find_server_logs(self, node: Node) -> bool | None:
+        names = self._executor.list_logs(node.name) if node.ready else None
+        if names is None:
+            return None
+        if any(name.startswith(_SERVER_LOGS) for name in names):
+            return True
+        return False if _NODE_LOG in names else None
+
+    def _find_port_mismatch(self) -> str:
+        """Return a problem unless nb has the ports of all nodes and pods. Without logs, that is the only evidence."""
+        comparison = self._comparison
+        if comparison.missing:
+            return comparison.missing
+        if comparison.denial:  # A port that is missing for an unlisted owner would go unnoticed.
+            return f"ports NOT CHECKED: {comparison.denial}"
+        return "" if comparison.serves_cluster else f"ports NOT CHECKED: {NO_MATCH}"
 
     @cached_property
     def _empty_nb(self) -> str:
         return describe_empty_nb(self._view, self._executor)
 
     @cached_property
-    def _port_mismatch(self) -> str:
+    def _comparison(self) -> _Comparison:
         leader = self._view.leader(Database.NB)
         assert leader is not None, "check_deletion refuses a cluster without a leader first"
         executor = self._executor
         client = PortClient(executor, leader[0])
         ports = client.read_all()
         owners = read_owners(executor, INTERFACE_OWNERS)
-        if owners.denied:  # A port that is missing for an unlisted owner would go unnoticed.
-            return f"ports NOT CHECKED: {describe_denial(owners.denied)}"
         match = match_ports(ports, owners)
         candidates = match.missing if is_expected_to_serve(self._view, match) else ()
-        if missing := confirm_missing(client, executor, ports, missing=candidates, sleep=executor.sleep):
-            return describe_missing(missing)
-        return "" if match.serves_cluster else f"ports NOT CHECKED: {NO_MATCH}"
+        missing = confirm_missing(client, executor, ports, missing=candidates, sleep=executor.sleep)
+        return _Comparison(
+            missing=describe_missing(missing) if missing else "",
+            denial=describe_denial(owners.denied) if owners.denied else "",
+            serves_cluster=match.serves_cluster,
+        )

@@ -8,10 +8,11 @@ from harness.cluster import ClusterView, Database
 from harness.cluster._ports.match import PortMatch, find_missing, match_ports
 from harness.cluster._ports.owners import Interface, OwnerResource
 from harness.cluster._ports.rows import SwitchPort
+from harness.errors import Inconclusive
 from harness.executor import PortAccess
 from harness.procedures.planning import lookup
 from harness.procedures.steps._port_client import PortClient
-from harness.procedures.steps._port_comparison import read_owners
+from harness.procedures.steps._port_comparison import describe_denial, read_owners
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -68,6 +69,9 @@ def describe_empty_nb(view: ClusterView, access: PortAccess) -> str:
     client = PortClient(access, leader[0])
     if client.has_ports():
         return ""
-    missing = match_ports([], read_owners(access, INTERFACE_OWNERS)).missing
+    owners = read_owners(access, INTERFACE_OWNERS)
+    missing = match_ports([], owners).missing
+    if owners.denied and not missing:  # A list that was denied is not an empty list.
+        raise Inconclusive(f"nb has no ports, and there is {describe_denial(owners.denied)}")
     # A new cluster may have allocated its first interface since the first query.
     return describe_missing(missing) if missing and not client.has_ports() else ""

@@ -93,7 +93,7 @@ def check_deletion(
     """Return the checks for stopping ``nodes`` permanently. Only a leader can confirm that they are not members.
 
     Without ``inspect_files``, the nodes' files are unknown. ``runs`` are the recorded runs, oldest first.
-    ``read_evidence`` is called for a node whose files cannot be listed.
+    ``read_evidence`` is called for a node whose files cannot be listed or were set aside.
     """
     for database in DATABASES:
         if problems := health.leader_problems(view, database):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
+from typing import Protocol
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, health
 from harness.cluster._deletion_evidence import DeletionEvidence
@@ -17,10 +18,12 @@ from harness.cluster.run_record import DONE, RunRecord
 from harness.procedures.recover_errors import format_node_script
 from harness.util.quoting import clean, word
 
-EvidenceReader = Callable[[Node], DeletionEvidence]
-
 _LAST_COPY = "LAST-COPY"
 _RISK = "if the members have lost their disks and started empty databases, this machine may have the only copy"
+
+
+class EvidenceReader(Protocol):
+    def __call__(self, node: Node, *, is_former_member: bool = False) -> DeletionEvidence: ...
 
 
 def check_files_before_deletion(
@@ -42,9 +45,8 @@ def check_files_before_deletion(
     # Since Kube-OVN 1.13, usually no pod on a former member mounts the directory, and a check must not create one.
     if files.names is None and (removal := _find_removal(view, node, runs)) is not None:
         seen = f"the files on {node.name} were not listed, but run {clean(removal.run_id)} has removed its member"
-        return Check(
-            _LAST_COPY, WARN, seen, "the other members had the data when that run ended", hosts=(node.address,)
-        )
+        why = "the other members had the data when that run ended"
+        return _check_former_member(view, node, read_evidence, seen=seen, why=why)
     if files.names is None or files.source is not FileSource.VERIFIED:
         return _check_unverified_files(view, node, files, runs=runs, read_evidence=read_evidence)
     if not names:
@@ -52,7 +54,21 @@ def check_files_before_deletion(
     seen = f"{node.name} has database files that were set aside: {clean(', '.join(names))}"
     if any(_may_need_renamed_files(view, files, database) for database in DATABASES):
         return _refuse_unless_accepted(view, node, seen, "move these files to another machine")
-    return Check(_LAST_COPY, WARN, seen, "they will be deleted with the machine", hosts=(node.address,))
+    return _check_former_member(view, node, read_evidence, seen=seen, why="they will be deleted with the machine")
+
+
+def _check_former_member(
+    view: ClusterView, node: Node, read_evidence: EvidenceReader | None, *, seen: str, why: str
+) -> Check:
+    """Allow the deletion with the warning ``seen``, unless nb may have lost its data since the member was removed."""
+    if read_evidence is not None:
+        evidence = read_evidence(node, is_former_member=True)
+        if evidence.nb_problem:
+            seen = f"{node.name} is a former member, and its data may still be needed ({evidence.nb_problem})"
+            return _refuse_unless_accepted(view, node, seen, "run ovnswap verify, and fix the problems that it reports")
+        if evidence.unchecked:
+            seen += f"; ports NOT CHECKED completely: {evidence.unchecked}"
+    return Check(_LAST_COPY, WARN, seen, why, hosts=(node.address,))
 
 
 def _format_collection(view: ClusterView, node: Node) -> str:
