@@ -15,6 +15,7 @@ _ACCESS_FAILED = re.compile(
     r"|unable to connect to the server|the connection to the server)",
     re.IGNORECASE,
 )
+_FORBIDDEN = re.compile(r"\bforbidden\b|denied (?:the )?request", re.IGNORECASE)
 _KUBELET_REFUSED = re.compile(r":10250: connect: connection refused")
 
 
@@ -26,6 +27,11 @@ def is_container_stopped(error: str) -> bool:
 def is_kubelet_stopped(error: str) -> bool:
     """Return whether the node refused the connection to its kubelet. The machine is then up, and its pods may run."""
     return _KUBELET_REFUSED.search(error) is not None
+
+
+def is_forbidden(error: str) -> bool:
+    """Return whether RBAC or an admission policy has rejected the request."""
+    return _FORBIDDEN.search(error) is not None
 
 
 def is_access_failure(error: str) -> bool:

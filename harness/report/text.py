@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
@@ -345,6 +345,7 @@ def format_checklist(
     *,
     details: bool = False,
     notes: Sequence[str] = (),
+    fields: Mapping[str, object] | None = None,
 ) -> str:
     """Format a verdict, the next action and one line per check, with refusals first and commands below each check.
 
@@ -354,12 +355,13 @@ def format_checklist(
         verdict: The first line. By default, it states whether any check was refused.
         details: Whether to include reasons and commands for passed checks too.
         notes: The notes of the plan. Only those about the installer are shown.
+        fields: Further keys for the JSON output.
     """
     if form == "json":
         ticket = {"ticket": verdict} if verdict else {}
         checked = [item.as_dict() for item in checks]
         result = {"apiVersion": API_VERSION, "kind": "Verdict", **ticket, "checks": checked}
-        return data.dump({**result, **serialize_timings(notes)})
+        return data.dump({**result, **(fields or {}), **serialize_timings(notes)})
     failed = sum(check.verdict == REFUSED for check in checks)
     lines = [verdict or ("healthy" if not failed else f"NOT healthy: {format_count(failed, 'problem')} found")]
     lines += [*([told(f"next: {todo}")] if todo else []), ""]

@@ -17,7 +17,7 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.errors import BadInput, ExitCode
 from harness.operations._backups.files import describe_partial_result, verify_backups
 from harness.operations._verify.cluster import verify_cluster
-from harness.operations._verify.not_checked import describe_incomplete_result
+from harness.operations._verify.not_checked import describe_incomplete_result, list_unanswered
 from harness.report.text import format_checklist
 
 
@@ -62,7 +62,8 @@ def verify(
     If the members differ from the last recorded run but the cluster is consistent, that is only a warning, because
     runbooks and printed commands record no run.
 
-    Without --canary, this command is read-only. It exits with code 1 if a check fails.
+    Without --canary, this command is read-only. It exits with code 1 if a check fails, and otherwise with code 7 if
+    a query still fails after retries. A check that your roles do not permit is only a warning.
     """
     if canary and backup_path is not None:
         raise BadInput(
@@ -78,9 +79,14 @@ def verify(
         checks = _check_cluster(ClusterOptions.from_params(context.params), canary=canary)
         if form != "json":
             verdict = describe_incomplete_result(checks)
-    write(format_checklist(checks, form, add_cluster_arguments, verdict, details=details), path, folds=form != "json")
+    unanswered = list_unanswered(checks)
+    fields = {"unanswered": unanswered}
+    report = format_checklist(checks, form, add_cluster_arguments, verdict, details=details, fields=fields)
+    write(report, path, folds=form != "json")
     if any(check.verdict == REFUSED for check in checks):
         context.exit(ExitCode.FAILED)
+    if unanswered:
+        context.exit(ExitCode.INCONCLUSIVE)
 
 
 def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:

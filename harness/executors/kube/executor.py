@@ -222,12 +222,13 @@ class KubernetesExecutor(ClusterExecutor):
         reply = self._northd_probe_reply
         return view if reply is None else replace(view, northd_probe_ms=parse_interval(reply.text))
 
-    def verify_files(self, view: ClusterView) -> ClusterView:
+    def verify_files(self, view: ClusterView, *, retry_unread: bool = False) -> ClusterView:
         """Run ``ovsdb-tool check-cluster`` once per running member, and return ``view`` with any problems added.
 
-        Later calls of :meth:`view` include these problems too, without checking the files again.
+        Later calls of :meth:`view` include these problems too, without checking the files again. ``retry_unread``
+        repeats the earlier checks that did not finish.
         """
-        return self._file_verifier.verify(view)
+        return self._file_verifier.verify(view, retry_unread=retry_unread)
 
     def file_damage(self, database: Database, node: str) -> str | None:
         """Check one file again, ignoring earlier results. See :class:`harness.executor.FileChecks`."""

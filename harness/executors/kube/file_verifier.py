@@ -50,8 +50,11 @@ class FileVerifier:
         self._check = check
         self._results: dict[str, FileProblem | None] = {}
 
-    def verify(self, view: ClusterView) -> ClusterView:
+    def verify(self, view: ClusterView, *, retry_unread: bool = False) -> ClusterView:
         """Check the files of the members that have not been checked yet, and return ``view`` with the results."""
+        for server_id, problem in list(self._results.items()):
+            if retry_unread and problem is not None and problem.state is FileState.UNREAD:
+                del self._results[server_id]
         for report in view.reports:
             status = report.status
             is_healthy = status is not None and status.is_member and status.storage in (None, "ok")

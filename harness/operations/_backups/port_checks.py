@@ -21,10 +21,11 @@ from harness.cluster._ports.rows import (
     locate_ports,
     parse_port,
 )
+from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import OvnswapError
 from harness.executor import PortAccess
-from harness.operations._verify.not_checked import report_not_checked
+from harness.operations._verify.not_checked import mark_failed_queries, report_not_checked
 from harness.operations._verify.served_cluster import confirm_missing, describe_missing, is_expected_to_serve
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RemoveOutdatedPorts, RestoreBackup, StageBackup
@@ -119,7 +120,8 @@ def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float],
     """Fail for missing ports and shared addresses, and warn about ports that Kubernetes does not confirm."""
     leader = view.leader(Database.NB)
     if leader is None:
-        return [report_not_checked(PORTS, "ports", "nb has no leader")]
+        problem = describe_missing_leader(view, Database.NB)
+        return [mark_failed_queries(report_not_checked(PORTS, "ports", problem), [problem])]
     client = PortClient(access, leader[0])
     checks: list[Check] = []
     try:
@@ -136,7 +138,7 @@ def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float],
         if missing := confirm_missing(client, access, ports, missing=candidates, sleep=sleep):
             checks.append(_report_missing(view, missing))
     except OvnswapError as error:
-        return [*checks, report_not_checked(PORTS, "ports", error.seen)]
+        return [*checks, mark_failed_queries(report_not_checked(PORTS, "ports", error.seen), [error.seen])]
     summary = f"{count_noun(len(ports), 'port')} in nb: none is missing, shares an address or contradicts Kubernetes"
     return checks or [Check(PORTS, OK, summary)]
 

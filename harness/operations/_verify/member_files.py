@@ -5,15 +5,20 @@ A server runs from memory, so it looks healthy until it has to start from a dama
 
 from __future__ import annotations
 
+import re
+
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED
+from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import OK, Check
 from harness.cluster.symptoms import SymptomKind
-from harness.operations._verify.not_checked import report_not_checked
+from harness.operations._verify.not_checked import mark_failed_queries, report_not_checked
 from harness.util.phrases import count_noun, join_names
 
 MEMBER_FILES = "MEMBER-FILES"
+
+_OUT_OF_MEMORY = re.compile(r"memory exhausted|out of memory|cannot allocate memory|failed to map segment", re.I)
+"""The messages of ovsdb-tool and of the dynamic loader at the memory limit that ovnswap sets for the check."""
 
 
 def report_skipped_files() -> Check:
@@ -28,11 +33,26 @@ def report_member_files(view: ClusterView) -> list[Check]:
         return [report_not_checked(MEMBER_FILES, "database files", "the members are unknown")]
     if unchecked := sorted({node for database, node in files if not _has_result(view, database, node)}):
         why = f"the server is not healthy, or the check did not finish: see {FILE_NOT_VERIFIED}"
-        return [report_not_checked(MEMBER_FILES, f"database files on {join_names(unchecked)}", why)]
+        check = report_not_checked(MEMBER_FILES, f"database files on {join_names(unchecked)}", why)
+        return [mark_failed_queries(check, _list_query_errors(view))]
     if any(get_file_damage(report.status) for report in view.reports):
         return []
     members = count_noun(len({node for _, node in files}), "member")
     return [Check(MEMBER_FILES, OK, f"ovsdb-tool check-cluster accepts the nb and sb files of {members}")]
+
+
+def _list_query_errors(view: ClusterView) -> list[str]:
+    """Return the errors of the file checks, except those that the operator has accepted.
+
+    A lack of memory is left out too. Such a file needs a helper pod, which a read-only command may not create.
+    """
+    return [
+        symptom.line
+        for symptom in view.symptoms
+        if symptom.kind is SymptomKind.UNVERIFIED_FILE
+        and not _OUT_OF_MEMORY.search(symptom.line)
+        and Acceptance(FILE_NOT_VERIFIED, symptom.node) not in view.accepted
+    ]
 
 
 def _has_result(view: ClusterView, database: Database, node: str) -> bool:

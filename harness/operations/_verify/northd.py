@@ -8,7 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster._northd_lock import ACTIVE_STATUS
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.executor import Reply
-from harness.operations._verify.not_checked import report_not_checked
+from harness.operations._verify.not_checked import mark_failed_queries, report_not_checked
 from harness.procedures.diagnosis import advice_commands
 from harness.util.phrases import join_names
 from harness.util.quoting import clean
@@ -46,7 +46,9 @@ def _report_inactive(view: ClusterView, replies: dict[str, Reply]) -> Check:
     if unknown := [node for node, reply in replies.items() if _STATUS not in reply.text]:
         error = clean(replies[unknown[0]].text[:200]) or "no response"
         why = f"no other instance is active, and the query failed on {join_names(unknown)}: {error}"
-        return report_not_checked(NORTHD, "ovn-northd", why, "run ovnswap verify --canary")
+        todo = "rerun this command, because the instance may be busy; ovnswap verify --canary shows whether it works"
+        check = report_not_checked(NORTHD, "ovn-northd", why, todo)
+        return mark_failed_queries(check, [replies[node].text for node in unknown])
     why = "no change in nb reaches sb, so new pods get no network"
     if paused := [node for node, reply in replies.items() if _PAUSED in reply.text]:
         commands = tuple(advice_commands.in_pod(view, node, "ovn-appctl -t ovn-northd resume") for node in paused)

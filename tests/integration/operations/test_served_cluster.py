@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from contextlib import ExitStack, closing
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 
 from dataclasses import replace
 
-from harness.cluster import CENTRAL, Database, Versions
+from harness.cluster import CENTRAL, Database, NodeFiles, Versions
 from harness.cluster._ports.owners import OwnerResource
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -235,17 +236,10 @@ def test_verify_waits_for_northd_after_election(start):
         states.append(any("active" in lab.control_northd(node, "status").text for node in (A, B, C)))
 
     operators.before("control_northd", stop_leader_once)
-    assert run(operators, "verify")[0] == 0
-    assert (states[0], states[-1]) == (False, True)
-
-
-def test_verify_reports_northd_unchecked_if_instance_does_not_respond(start, monkeypatch):
-    operators, _ = start()
-    replies = {A: Reply(142, ""), B: Reply(0, "Status: standby"), C: Reply(0, "Status: standby")}
-    monkeypatch.setattr(KubernetesExecutor, "control_northd", lambda _executor, node, _command: replies[node])
     code, checks = run(operators, "verify")
-    assert (code, checks["NORTHD"]["seen"]) == (0, "ovn-northd NOT CHECKED")
-    assert operators.type("verify").stdout.startswith("healthy as far as checked: NORTHD ")
+    assert "NORTHD" not in checks
+    assert (code, "MEMBER-FILES" in checks) == (7, True), "the files on the stopped node cannot be checked"
+    assert (states[0], states[-1]) == (False, True)
 
 
 def check_deletion(operators, node):
@@ -301,6 +295,66 @@ def test_former_member_with_only_copy_may_not_be_deleted(start, state, monkeypat
     elif state == "nb was rebuilt":
         assert all(ports._synchronize(name) for name in ports.pods)
     assert check_deletion(operators, B) == (3, "refused")
+
+
+def replace_member(operators):
+    result = operators.type("apply", "replace", B, "--with", D, "--yes", "--no-write-probe")
+    assert result.exit_code == 0, result.output
+    operators.lab.view()  # Without a new poll, the lab's own changes would conflict with those of the run.
+
+
+def deny_pod_list(monkeypatch):
+    original = KubernetesExecutor.list_port_owners
+
+    def list_owners(executor, resource):
+        return None if resource is OwnerResource.PODS else original(executor, resource)
+
+    monkeypatch.setattr(KubernetesExecutor, "list_port_owners", list_owners)
+
+
+@pytest.mark.parametrize("state", ["is up", "is down", "lists renamed files"])
+def test_replaced_member_may_be_deleted_only_while_nb_has_ports(start, state, monkeypatch):
+    operators, ports = start(spares=1)
+    replace_member(operators)
+    if state == "is down":
+        stop_node(ports.lab, B)
+    elif state == "lists renamed files":
+        renamed, original = NodeFiles(B, ("ovnnb_db.db.aside-1",)), KubernetesExecutor.files
+        monkeypatch.setattr(
+            KubernetesExecutor, "files", lambda kube, node: renamed if node == B else original(kube, node)
+        )
+    assert check_deletion(operators, B) == (0, "warn")
+
+    lose_all_files(ports.lab, A, C, D)
+    code, checks = run(operators, "check", "stop", B, "--permanent")
+    assert (code, run(operators, "verify")[0]) == (3, 1)
+    option = re.search(r"--accept-finding [^\s;]+", checks["LAST-COPY"]["todo"])[0].split()
+    assert run(operators, "check", "stop", B, "--permanent", *option)[0] == 0
+    assert ports.create_pod("newer", "10.16.0.99")
+    assert check_deletion(operators, B) == (3, "refused"), "one new port does not show that nb has its data"
+
+    assert all(ports._synchronize(name) for name in ports.pods)
+    assert check_deletion(operators, B) == (0, "warn")
+
+
+def test_replaced_member_may_not_be_deleted_if_nb_does_not_respond(start):
+    operators, _ = start(spares=1)
+    replace_member(operators)
+    operators.answer_ports = lambda *_: Reply(142, "Alarm clock")
+    assert check_deletion(operators, B) == (3, "refused")
+
+
+@pytest.mark.parametrize("is_nb_empty", [False, True])
+def test_deletion_check_reports_that_pods_were_not_listed(start, monkeypatch, is_nb_empty):
+    operators, ports = start(spares=2)
+    replace_member(operators)
+    if is_nb_empty:
+        lose_all_files(ports.lab, A, C, D)
+    deny_pod_list(monkeypatch)
+    code, checks = run(operators, "check", "stop", B, "--permanent")
+    assert code == (3 if is_nb_empty else 0)
+    assert "ovnswap-ports" in checks["LAST-COPY"]["seen"]
+    assert check_deletion(operators, ports.lab.spec.node_names()[-1])[0] == code
 
 
 def test_reboot_check_of_worker_needs_no_exec(start, monkeypatch):
