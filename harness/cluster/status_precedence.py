@@ -267,7 +267,8 @@ def _choose_statement(
     if own is not None and before is None and trusted_report.status is not None and not trusted_report.status.is_leader:
         return own  # A follower reports its leader until the next election, even if that leader is down.
     if heard is not None and order > 0 and not _are_consistent(before, heard):
-        storage = before.storage if before is not None else None  # Only the server itself reports its storage status.
+        # Only a server itself reports its storage status, which does not apply to a new server on the same node.
+        storage = before.storage if before is not None and before.server_id.startswith(heard.server_id) else None
         report = Report(node, trusted_report.report.database, replace(heard, storage=storage), derived=True)
         return Statement(report, trusted_report.moment)
     if own is None or before is None or heard is not None or not matching or order < 0:
