@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from harness.addons.pasted._origin import without_uncertain_origin
 from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
@@ -51,13 +52,17 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
     ):
         return
     is_single = runs_tool and not is_loop(section.command)
+    command = without_uncertain_origin(section, command)
     place = (command.pod, "" if command.pod else command.host) if is_single else ("", "")
     named = list(dict.fromkeys(_FILE.findall(section.command))) if runs_tool else []
     lines = [(section.source(number), line.strip()) for number, line in section.lines() if line.strip()]
     errors = [(source, line) for source, line in lines if "ovsdb-tool: " in line and reports_damage(line)]
     for source, line in errors:
-        for name in _FILE.findall(line)[:1] or (named if "_db.db" not in line else ()):
-            yield FileCheck(source, Database(name), line.partition("ovsdb-tool: ")[2], True, *place)
+        candidates = _FILE.findall(line)[:1] or (named if "_db.db" not in line else [])
+        # If the error may concern either file, it does not identify the server to rebuild.
+        origin = place if len(candidates) == 1 else ("", "")
+        for name in candidates:
+            yield FileCheck(source, Database(name), line.partition("ovsdb-tool: ")[2], True, *origin)
     if not errors and is_single and len(named) == 1 and "check-cluster" in section.command:
         failures = [(source, line) for source, line in lines if not _HARMLESS.search(line)]
         # No error output means success only if no pipe or redirection could have hidden an error.
@@ -97,7 +102,10 @@ def apply_file_checks(
         later = [other for other in checks if check.source.moment.order(other.source.moment) > 0]
         passed = {node_of(other) for other in later if other.database is database and not other.error}
         running = {report.node for report in reports if report.database is database and report.status is not None}
-        if not running or passed.issuperset([node] if node else running):
+        rejected = {node_of(other) for other in later if other.database is database and other.is_damaged}
+        # Damage on an unknown node is superseded once every server has its own result, even if that shows damage.
+        is_superseded = node in passed if node else running <= (passed | rejected)
+        if not running or is_superseded:
             continue
         report = merged.get((database, node))
         if not check.is_damaged:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.addons.pasted._ls_output import SkippedLine, read_listing
+from harness.addons.pasted._origin import without_uncertain_origin
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import CENTRAL, northd_probe
 from harness.cluster.addresses import is_ip, split_list
@@ -170,6 +171,7 @@ def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> Dir
     directory = match["directory"] if match is not None and (told.pod or not match["exec"]) else ""
     if "ovn" not in directory or directory.startswith(("/var/log/", "/var/run/", "/run/")):
         return None
+    origin = without_uncertain_origin(section, told)
     files = read_listing(section)
     names, skipped = tuple(sorted(files.names)), tuple(files.skipped)
-    return DirectoryListing(section.source(), directory, names, told.pod, told.host, files.sizes, skipped=skipped)
+    return DirectoryListing(section.source(), directory, names, origin.pod, origin.host, files.sizes, skipped=skipped)

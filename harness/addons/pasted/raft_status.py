@@ -7,10 +7,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from harness.addons.pasted._origin import without_uncertain_origin
 from harness.addons.pasted.command_effects import mentioned_databases
 from harness.addons.pasted.line_prefixes import strip_line_prefixes
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop, parse_command
 from harness.cluster import DATABASES, Database, MemberStatus
+from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import (
     ErrorKind,
     StatusError,
@@ -133,7 +135,7 @@ def parse_responses(section: CommandSection) -> Iterator[StatusResponse | Storag
         if not named:
             yield from _without_status(section)
         return
-    command = parse_command(section)
+    command = without_uncertain_origin(section, parse_command(section))
     raw = section.lines()
     widest = max(len(line) for _, line in raw)
     if widest < MIN_TERMINAL_WIDTH:
@@ -143,7 +145,7 @@ def parse_responses(section: CommandSection) -> Iterator[StatusResponse | Storag
         NumberedLine(number, strip_line_prefixes(line, _is_known), len(line) >= widest - 1) for number, line in raw
     ]
     position, has_loop = 0, is_loop(section.command)
-    command = replace(command, pod="") if has_loop else command
+    hosts: set[str] = set()
     while position < len(lines):
         number, line, _ = lines[position]
         if has_loop and (heading := _HEADING.fullmatch(line)) is not None:
@@ -153,7 +155,12 @@ def parse_responses(section: CommandSection) -> Iterator[StatusResponse | Storag
         if _NAME.fullmatch(line) and (after.startswith("Cluster ID:") or "OVN_" in line):
             end = _end(lines, position)
             first, block = _block(lines, position, end)
-            yield _parse_response(section.source(first), block, command, lines[end - 1].number)
+            response = _parse_response(section.source(first), block, command, lines[end - 1].number)
+            if not has_loop and isinstance(response, StatusResponse) and response.status is not None:
+                hosts.add(host_of(response.status.address))
+                if len(hosts) > 1:  # This status was pasted without its own command, so only its address identifies it.
+                    response = replace(response, pod="", host="")
+            yield response
             command = replace(command, pod="") if has_loop else command
             position = end
             continue
@@ -253,7 +260,7 @@ def _join_rows(rows: list[str]) -> str:
 
 
 def _without_status(section: CommandSection) -> Iterator[StatusResponse | StorageStatus]:
-    command = parse_command(section)
+    command = without_uncertain_origin(section, parse_command(section))
     storage = any("storage-status" in word or word == "dbstatus" for word in command.words)
     if command.database is None and "status: ovsdb error" not in section.text:
         return
@@ -282,7 +289,7 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
 
 def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
     forms = (_NAMED_STORAGE, _CHECKED_POD, _CHECKED)
-    pod = ""
+    pods: dict[str, str] = {}
     has_storage_status = "b status: " in section.text or "get dbstatus in pod" in section.text
     for number, raw in section.lines() if has_storage_status else ():
         line = (
@@ -291,9 +298,10 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
             else ""
         )
         if (heading := _CHECKED_POD.fullmatch(line)) is not None:
-            pod = heading[1]
+            # A heading covers one status per database. Further statuses belong to a pod whose heading was lost.
+            pods = {database.value: heading[1] for database in DATABASES}
         elif (match := _NAMED_STORAGE.fullmatch(line) or _CHECKED.fullmatch(line)) is not None:
-            name = match["name"] if match.re is _NAMED_STORAGE else pod
+            name = match["name"] if match.re is _NAMED_STORAGE else pods.pop(match["database"], "")
             yield StorageStatus(
                 section.source(number), Database(match["database"]), match["words"], name, name, not name
             )
@@ -318,9 +326,14 @@ def _plugin_storage(section: CommandSection) -> Iterator[StorageStatus]:
         if len(statuses) == len(DATABASES):
             pairs = zip(DATABASES, statuses, strict=True)
             yield from (StorageStatus(source, database, words, pod, "") for database, (source, words) in pairs)
-        elif all(error.pod != pod for error in errors):  # A query failed, so the position does not show the database.
+        elif all(error.pod != pod for error in errors):
+            # A query failed or a heading was lost, so the position does not identify the server.
             damaged = [(source, words) for source, words in statuses if words != "ok"]
-            yield from (StorageStatus(source, db, words, pod, "") for source, words in damaged for db in DATABASES)
+            yield from (
+                StorageStatus(source, db, words, "", "", of_anybody=True)
+                for source, words in damaged
+                for db in DATABASES
+            )
     yield from errors
 
 
