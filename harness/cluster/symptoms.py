@@ -25,6 +25,8 @@ class SymptomKind(Enum):
     """nb has no ports, although nodes or pods have allocated interfaces."""
     UNREAD_PORTS = auto()
     """The query for the ports in nb failed."""
+    DAMAGED_STORAGE = auto()
+    """A server reported a storage error, and the input does not show which server."""
 
 
 class Symptom(NamedTuple):

@@ -21,13 +21,13 @@ from harness.cluster.names import MONITOR
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import REPLICAS
-from harness.errors import BadInput, NothingToDo
+from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import diagnosis
 from harness.procedures._advice.remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import non_members, tls
+from harness.procedures.diagnosis.conditions import non_members, storage, symptoms, tls
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
@@ -110,11 +110,12 @@ def repair(
         is_resumed: Whether the plan continues an interrupted repair, which may have removed the node's label.
 
     Raise :class:`NothingToDo` if both servers on the node are healthy. Raise :class:`BadInput` if the node does not
-    belong to ovn-central.
+    belong to ovn-central. Raise :class:`Refused` if the node seems healthy but an unidentified server is damaged.
     """
     node = lookup.find_node(view, name)
     damage = assess_damage(view, node)
     if not damage.databases and all(view.leader(database) is not None for database in DATABASES):
+        _refuse_unidentified_damage(view)
         return _plan_monitor_start(view, node, name)
     is_outside = node.address not in view.node_ips if view.knows(Fact.NODE_IPS) else node not in view.labelled()
     if is_outside and not lookup.is_member(view, node):
@@ -134,6 +135,13 @@ def repair(
     plan = add_controller_restart(view, plan)
     warnings = _warn_about_accepted_risks(view, name, stalled, unrepaired=down if reconcile else ())
     return replace(plan, checks=(*warnings, *_check_plan(view, node, damage, files, plan, down=down, stalled=stalled)))
+
+
+def _refuse_unidentified_damage(view: ClusterView) -> None:
+    """Raise :class:`Refused` if the input reports damage without a member, because no member is known to be healthy."""
+    for check in (*storage.detect_inconsistent_data.detect(view), *symptoms.file_check_failed.detect(view)):
+        if not check.hosts:
+            raise Refused(check.seen, why=check.why, todo=f"{check.todo}: {'; '.join(check.commands)}")
 
 
 def _plan_monitor_start(view: ClusterView, node: Node, name: str) -> Plan:

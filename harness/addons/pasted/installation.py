@@ -73,13 +73,7 @@ def infer_installation(
     label = next((pair for pair in roles if pair[0].startswith("node-role.")), DEFAULT_NODE_LABEL)
     if any(node.labels.get(DEFAULT_NODE_LABEL[0]) == DEFAULT_NODE_LABEL[1] for node in hosts):
         known |= {Fact.LABEL}
-    directories = {
-        listing.directory
-        for listing in facts.files
-        if not listing.pod and listing.names and "ovnnb_db.db" in listing.names
-    }
-    if len(directories) == 1:
-        return InferredInstallation(label, directories.pop(), release, known | {Fact.DIRECTORY})
+    # Do not take the directory from a listing. It may show a backup, which a plan would then move or delete.
     return InferredInstallation(label, release=release, known=known)
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from harness.addons.pasted import server_reports as members
 from harness.addons.pasted._evidence import ResolvedEvidence
 from harness.addons.pasted._failed_requests import report_failed_queries
+from harness.addons.pasted._storage_owners import add_queried_pods, find_unidentified_damage, mark_unidentified
 from harness.addons.pasted.command_effects import NODES
 from harness.addons.pasted.facts import PastedFacts
 from harness.addons.pasted.file_checks import apply_file_checks, find_checked_nodes
@@ -33,9 +34,10 @@ from harness.addons.pasted.listings import (
 )
 from harness.addons.pasted.node_files import combine_files
 from harness.addons.pasted.outage_facts import report_stopped_containers, resolve_pod_logs
+from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.second_network import describe_second_network, find_second_network
 from harness.addons.pasted.server_reports import NodeResolver
-from harness.addons.pasted.staleness import classify_remarks
+from harness.addons.pasted.staleness import ClassifiedRemarks, classify_remarks
 from harness.addons.pasted.symptoms import resolve_symptoms
 from harness.addons.pasted.transcript import InputLocation
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
@@ -45,6 +47,7 @@ from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
 from harness.cluster.start_failure import PodLog
+from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.errors import BadInput
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
@@ -101,14 +104,17 @@ def merge_facts(
     addresses = node_ips(found, where, given)
     hosts, ended = _hosts(listed, rows)
     all_nodes = _merge_nodes((*hosts, *ended), rows, addresses)
-    # A pod keeps its address if that of its node changes, so both addresses identify the node.
-    by_name = {node.address: node.name for node in (*all_nodes, *hosts)} | {node.name: node.name for node in all_nodes}
-    place = NodeResolver({row.pod.name: row.pod.node or "" for row in listed}, by_name)
+    place = _build_resolver(found, listed, all_nodes, hosts)
+    found = replace(found, storage=mark_unidentified(found.storage, place))
     second_network = find_second_network(found.answers, listed)
     # If Raft uses a second network, servers cannot be matched to pods by address, so pass no pods.
     reports = _reports(found, place, () if second_network else listed, all_nodes, None if partly else len(hosts), where)
     reports, symptoms = apply_file_checks(reports, found.file_checks, found.answers, place)
-    symptoms += [*second_network, *resolve_symptoms(found.symptoms, found.answers, place)]
+    symptoms += [
+        *find_unidentified_damage(found.storage, reports, place),
+        *second_network,
+        *resolve_symptoms(found.symptoms, found.answers, place),
+    ]
     logs = list(resolve_pod_logs(found.pod_logs, place))
     evidence = _resolve_evidence(found, listed)
     explained = {(source.name, source.line) for log, _ in logs for source in log.sources}
@@ -146,7 +152,8 @@ def merge_facts(
         **dict.fromkeys(inferred.known, True),
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
-    remarks = classify_remarks(found, all_nodes, pods, members.superseded_errors(found.answers, reports, place))
+    errors = [*members.superseded_errors(found.answers, reports, place), *_find_unidentified_errors(found, place)]
+    remarks = _without_reported_damage(classify_remarks(found, all_nodes, pods, errors), symptoms)
     # If the selector label or a node's labels are unknown, assume that the nodes that run ovn-central have the label.
     labelled = names | {node.name for node in ended if node.address in order}
     labelled -= {row.node.name for row in rows if row.labels_known and Fact.LABEL in inferred.known}
@@ -176,8 +183,7 @@ def merge_facts(
         certificates=evidence.certificates,
         chains=evidence.chains,
     )
-    listings = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in found.files)
-    files = combine_files(view, {node: NodeFiles(node, names) for node, names in listings if node}, found.node_reports)
+    files = _merge_files(view, found, place)
     unread = (*_unused_input(view, found, inferred, without_address, remarks.earlier), *_describe_old_lines(evidence))
     assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
     if not named:
@@ -185,6 +191,35 @@ def merge_facts(
     unread = (*unread, *_describe_unused_listings(found, place))
     checked_nodes = find_checked_nodes(found.file_checks, place)
     return KnownCluster(view, tuple(assumptions), files or None, unread, checked_nodes=checked_nodes)
+
+
+def _build_resolver(
+    facts: PastedFacts, listed: Sequence[PodRow], nodes: Sequence[Node], hosts: Sequence[Node]
+) -> NodeResolver:
+    # A pod keeps its address if that of its node changes, so both addresses identify the node.
+    by_name = {node.address: node.name for node in (*nodes, *hosts)} | {node.name: node.name for node in nodes}
+    place = NodeResolver({row.pod.name: row.pod.node or "" for row in listed}, by_name)
+    return add_queried_pods(place, facts.answers)
+
+
+def _without_reported_damage(remarks: ClassifiedRemarks, symptoms: Sequence[Symptom]) -> ClassifiedRemarks:
+    """Remove the storage errors that still have a finding from the superseded lines of ``remarks``."""
+    reported = {symptom.place for symptom in symptoms if symptom.kind is SymptomKind.DAMAGED_STORAGE}
+    return remarks._replace(earlier=tuple(item for item in remarks.earlier if str(item.source) not in reported))
+
+
+def _merge_files(view: ClusterView, facts: PastedFacts, place: NodeResolver) -> dict[str, NodeFiles]:
+    """Return the files of each node, from directory listings and from the output of node-files.sh."""
+    listed = ((place.by_pod.get(item.pod) or place.by_address.get(item.host), item.names) for item in facts.files)
+    listings = {node: NodeFiles(node, names) for node, names in listed if node}
+    directories = {item.directory for item in facts.files if not item.pod and Database.NB.file in item.names}
+    listed_directory = directories.pop() if len(directories) == 1 else ""
+    return combine_files(view, listings, facts.node_reports, listed_directory=listed_directory)
+
+
+def _find_unidentified_errors(facts: PastedFacts, place: NodeResolver) -> list[StatusResponse]:
+    """Return the failed status queries that name an unknown pod or host. Those without a name are fault lines."""
+    return [item for item in facts.answers if (item.pod or item.host) and not place.resolve(item)]
 
 
 def _describe_unchecked_output(files: Mapping[str, NodeFiles]) -> Iterator[str]:

@@ -115,9 +115,14 @@ def _unread_directory(error: str) -> NodeFiles:
 
 
 def combine_files(
-    view: ClusterView, listings: Mapping[str, NodeFiles], reports: Iterable[NodeReport]
+    view: ClusterView, listings: Mapping[str, NodeFiles], reports: Iterable[NodeReport], *, listed_directory: str = ""
 ) -> dict[str, NodeFiles]:
-    """Return the files of each node. The script's output takes precedence over a directory listing."""
+    """Return the files of each node. The script's output takes precedence over a directory listing.
+
+    ``listed_directory`` is the directory in which ``ls`` found a database, or "". If the input lacks the Deployment,
+    the script's output for any other directory does not prove that a node has no data.
+    """
+    expected = view.directory if view.knows(Fact.DIRECTORY) else listed_directory
     files = {
         node: replace(listed, problems=tuple(_find_unread(view, listed)), source=FileSource.LISTING)
         for node, listed in listings.items()
@@ -130,8 +135,8 @@ def combine_files(
                     files[name] = replace(known, problems=(*known.problems, *report.files.problems))
             continue
         node, described = _identify_node(view, report), report.files
-        if view.knows(Fact.DIRECTORY) and report.directory.rstrip("/") != view.directory.rstrip("/"):
-            described = _unread_directory(f"node-files.sh read {report.directory} instead of {view.directory}")
+        if expected and report.directory.rstrip("/") != expected.rstrip("/"):
+            described = _unread_directory(f"node-files.sh read {report.directory} instead of {expected}")
         files[node] = replace(described, node=node)
     return files
 
@@ -151,11 +156,17 @@ def _find_unread(view: ClusterView, listing: NodeFiles) -> Iterator[FileProblem]
                 yield FileProblem(name, FileState.DEFERRED, "a directory listing does not show the content")
 
 
+def _is_same_host(node: str, hostname: str) -> bool:
+    """Check whether a node name and a host name match. Either may omit the domain, but two domains must be equal."""
+    node_name, _, node_domain = node.partition(".")
+    host_name, _, host_domain = hostname.lower().partition(".")
+    return node_name == host_name and (not node_domain or not host_domain or node_domain == host_domain)
+
+
 def _identify_node(view: ClusterView, report: NodeReport) -> str:
     """Return the node on which the script ran, by address or by host name."""
     by_address = [node.name for node in view.nodes if node.address in report.addresses]
-    short_name = report.hostname.lower().partition(".")[0]
-    by_name = [node.name for node in view.nodes if node.name.partition(".")[0] == short_name]
+    by_name = [node.name for node in view.nodes if _is_same_host(node.name, report.hostname)]
     # Prefer a match of both address and name. A node can also carry another node's address, for example on the dummy
     # interface of kube-proxy.
     matches = [name for name in by_address if name in by_name] or by_address or by_name

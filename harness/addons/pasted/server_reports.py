@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.addons.pasted.raft_status import StatusResponse, StorageStatus
-from harness.cluster import DATABASES, Database, Report
+from harness.cluster import Database, Report
 from harness.cluster.addresses import host_of
 from harness.cluster.exec_errors import is_access_failure, is_kubelet_stopped
 from harness.cluster.status_precedence import Statement, resolve_reports
@@ -73,14 +73,15 @@ def with_storage(
     A storage status is skipped if a response in ``answers`` includes a newer one. If the only information about a
     server is that its storage is damaged, a report is added for it.
 
-    A storage status without a server name is attributed to the current leader, because ``kubectl ko`` queries the pod
-    with the leader label. However, another server may have been the leader at that time. A later healthy status from
-    the current leader therefore does not clear such damage. Only another storage query without a server name does.
+    A storage status of an unknown server is skipped, and :mod:`._storage_owners` reports its error. It cannot be
+    attributed to the leader, even if ``kubectl ko`` printed it, because another pod may have had the leader label.
     """
-    leaders = {item.database: item.node for item in reports if item.status is not None and item.status.is_leader}
     latest: dict[tuple[Database, str], StorageStatus] = {}
     for item in storage:
-        key = item.database, "" if item.of_anybody else place.resolve(item) or leaders.get(item.database, "")
+        node = place.resolve(item)
+        if item.of_anybody or not node:
+            continue
+        key = item.database, node
         before = latest.get(key)
         if (
             before is None
@@ -94,17 +95,9 @@ def with_storage(
         if (
             storage_status is not None
             and has_storage
-            and (not storage_status.is_bad or (place.resolve(storage_status) and _is_later(answer, storage_status)))
+            and (not storage_status.is_bad or _is_later(answer, storage_status))
         ):
             del latest[answer.database, place.resolve(answer)]
-    for database in DATABASES:
-        if (storage_status := latest.get((database, ""))) is not None:
-            later = {
-                place.resolve(item) for item in storage if item.database is database and _is_later(item, storage_status)
-            }
-            if later.issuperset(item.node for item in reports if item.database is database) and later:
-                # Every server's storage has been queried since this result from an unknown server, so it is outdated.
-                del latest[database, ""]
     merged = []
     for report in reports:
         storage_status = latest.pop((report.database, report.node), None) if report.status is not None else None
@@ -115,9 +108,7 @@ def with_storage(
         )
         merged.append(replace(report, status=status) if status is not None else report)
     damaged_only = (
-        (node or "an unknown node", db, storage_status.words)
-        for (db, node), storage_status in latest.items()
-        if storage_status.is_bad
+        (node, db, storage_status.words) for (db, node), storage_status in latest.items() if storage_status.is_bad
     )
     return (
         *merged,
@@ -125,5 +116,5 @@ def with_storage(
     )
 
 
-def _is_later(response: StatusResponse | StorageStatus, other: StorageStatus) -> bool:
+def _is_later(response: StatusResponse, other: StorageStatus) -> bool:
     return other.source.moment.order(response.source.moment) > 0

@@ -36,7 +36,7 @@ def classify_remarks(
 
     Only lines that concern the databases, ``nodes`` or ``pods`` are considered. Errors from pods that are not Ready are
     skipped, because those pods get their own findings. ``overruled`` lists the errors of servers that the leader has
-    heard from since.
+    heard from since, and of servers that cannot be identified.
     """
     outputs = {
         db.value: [item.source for item in facts.answers if item.database is db and item.status] for db in DATABASES

@@ -12,9 +12,11 @@ from harness.cluster.database_copy import is_foreign, reason_to_keep_files
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
+from harness.cluster.symptoms import SymptomKind
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.diagnosis.conditions.stale_input import MAX_EVIDENCE_LINES
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
 from harness.procedures.recover_errors import format_file_collection
@@ -28,6 +30,7 @@ from harness.util.quoting import Expression
 @condition("inconsistent-data")
 def detect_inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each server with a storage error. Disk errors and replaced files have separate conditions."""
+    yield from _detect_unidentified_damage(view)
     for report in view.reports:
         storage = storage_status(report)
         if get_file_damage(report.status) or has_other_cluster_id(report.status):
@@ -54,6 +57,22 @@ def detect_inconsistent_data(view: ClusterView, files: Files) -> Iterator[Check]
                 (host,),
                 (database.value,),
                 forbids_all=not are_others_healthy,
+            )
+
+
+def _detect_unidentified_damage(view: ClusterView) -> Iterator[Check]:
+    """Report the storage errors of unknown servers. They block every repair, which could copy the damaged data."""
+    symptoms = [symptom for symptom in view.symptoms if symptom.kind is SymptomKind.DAMAGED_STORAGE]
+    for database in DATABASES:
+        if errors := [symptom for symptom in symptoms if symptom.database == database.value]:
+            yield Observation(
+                f"the {database} database of an unidentified server is damaged: {errors[0].line}",
+                f"the output at {errors[0].place} cannot be matched to a current server, so any member may be damaged",
+                "do not repair a member yet; collect a new cluster file, and pass only that file",
+                ("ovnswap collect | sh >new-cluster.txt",),
+                tuple(f"{error.place}: {error.line}" for error in errors[:MAX_EVIDENCE_LINES]),
+                databases=(database.value,),
+                forbids_all=True,
             )
 
 

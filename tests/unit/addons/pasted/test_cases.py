@@ -410,19 +410,15 @@ drwxr-xr-x 2 nobody nogroup   4096 Mar  1 09:00 .
 
 @pytest.mark.parametrize("output", [LONG_LISTING, "ovnnb_db.db  ovnnb_db.hdr\n", "ovnnb_db.db\novnnb_db.hdr\n"])
 @pytest.mark.parametrize(
-    ("command", "directory_known"),
-    [
-        (f"kubectl exec {PODS['ctl-b']} -- ls -la /etc/ovn", False),
-        ("ssh root@ctl-b ls /srv/ovn", True),
-        ("ssh 10.44.0.22 ls /srv/ovn/", True),
-    ],
+    "command",
+    [f"kubectl exec {PODS['ctl-b']} -- ls -la /etc/ovn", "ssh root@ctl-b ls /srv/ovn", "ssh 10.44.0.22 ls /srv/ovn/"],
 )
-def test_directory_listing_is_attributed_to_its_node(command: str, directory_known: bool, output: str) -> None:
+def test_directory_listing_is_attributed_to_its_node(command: str, output: str) -> None:
     known = read(POD_TABLE, NB, SB, f"$ {command}\n{output}$ \n")
     assert known.files is not None
     assert known.files["ctl-b"].names == ("ovnnb_db.db", "ovnnb_db.hdr")
-    assert known.view.knows(Fact.DIRECTORY) is directory_known
-    assert known.view.directory == ("/srv/ovn" if directory_known else "/etc/origin/ovn")
+    assert not known.view.knows(Fact.DIRECTORY), "only the Deployment shows which directory the servers use"
+    assert known.view.directory == "/etc/origin/ovn"
 
 
 # -- Output from different points in time -----------------------------------------------------------------------------

@@ -172,11 +172,11 @@ NB_WITHOUT_STORAGE = NB.replace("status: ok\n", "")
 @pytest.mark.parametrize("database", ["nb", "sb"])
 @pytest.mark.parametrize("prompt", ["$", "# ", "[root@ctl-b ~]# "], ids=["shell", "root", "another node's"])
 @pytest.mark.parametrize("nb_status", [NB_WITHOUT_STORAGE, NB], ids=["untold", "it was well before"])
-def test_dbstatus_error_is_attributed_to_leader(database: str, prompt: str, nb_status: str) -> None:
+def test_dbstatus_error_without_pod_name_has_no_member(database: str, prompt: str, nb_status: str) -> None:
     dbstatus = f"{prompt} kubectl ko {database} dbstatus\nstatus: {STORAGE_ERROR}\n"
     known = read(POD_TABLE, f"$ kubectl ko nb status\n{nb_status}$ kubectl ko sb status\n{SB}{dbstatus}")
     [check] = find_problems(known)
-    assert (check.id, check.hosts, check.databases) == ("inconsistent-data", (ADDRESSES["ctl-a"],), (database,))
+    assert (check.id, check.hosts, check.databases) == ("inconsistent-data", (), (database,))
     assert "inconsistent-data" in {
         finding.id for finding in build_plan(PlanRequest("guarded", "remove", "ctl-c"), known.view, {}.get).refusals
     }
@@ -200,9 +200,9 @@ def test_dbstatus_output_is_parsed_for_every_pod(command: str) -> None:
     assert (check.id, check.hosts, check.databases) == ("inconsistent-data", (ADDRESSES["ctl-b"],), ("nb",))
 
 
-def test_later_dbstatus_result_takes_precedence() -> None:
+def test_later_result_of_one_server_does_not_clear_unidentified_error() -> None:
     dbstatus = [f"$ kubectl ko nb dbstatus\nstatus: {state}\n" for state in (STORAGE_ERROR, "ok")]
-    assert not find_problems(read(POD_TABLE, SB, f"{NB_WITHOUT_STORAGE}{''.join(dbstatus)}"))
+    assert find_problems(read(POD_TABLE, SB, f"{NB_WITHOUT_STORAGE}{''.join(dbstatus)}"))
     assert find_problems(read(POD_TABLE, SB, f"{dbstatus[0]}$ kubectl ko nb status\n{NB}")), (
         "the later status may come from a different server"
     )
