@@ -9,21 +9,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise, takewhile
+from itertools import takewhile
 from typing import NamedTuple
 
-from harness.addons.pasted.collect import is_cluster_file
+from harness.addons.pasted._collections import END_MARKER, HEADER_START, UnwrappedText, unwrap
 from harness.addons.pasted.command_effects import changed_parts
 from harness.addons.pasted.merge import Unread
 from harness.addons.pasted.node_files import HEADING
 from harness.addons.pasted.transcript import CommandSection, InputLocation, Text, split_sections
 from harness.cluster import CENTRAL
-from harness.util.terminal_text import plain_lines
 
-# The patterns are not anchored at the start. A paste can add a prefix, and ``>>`` continues a truncated line.
-_HEADER = re.compile(r"ovnswap\s+cluster\s+file,\s+version\s+\d+(?P<announcement>,\s+with\s+end\s+marker)?[^']*$")
-_END = re.compile(r"end\s+of\s+ovnswap\s+cluster\s+file(?!')")
-_TIME = re.compile(r"\$ date .*\n\s*.*?(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)\s*$", re.MULTILINE)
 _SCRIPT_COMMAND = re.compile(r"date -u \+|kubectl (?:version|get|-n \S+ (?:exec|logs|get pod)) |kubectl version$")
 _EXEC = re.compile(r"kubectl -n \S+ exec (?P<pod>\S+) -c \S+ -- (?P<command>.*)")
 _POD = re.compile(r'\},"name":"(?P<name>[^"]*)","namespace".*"nodeName":"(?P<node>[^"]*)"')
@@ -33,7 +28,7 @@ class TrimmedInput(NamedTuple):
     """The inputs without the parts that an interruption made unreliable.
 
     Attributes:
-        texts: The inputs to read. Their line numbers are unchanged.
+        texts: The inputs to read, with their collections unwrapped. Their line numbers are unchanged.
         superseded: The cluster files in which every collection is truncated and replaced by a complete one.
         unread: The parts that were left out.
         truncated_at: The end of a truncated collection that no complete one replaces, or None.
@@ -70,15 +65,19 @@ def trim_truncated(texts: Sequence[Text]) -> TrimmedInput:
 
     That output may end anywhere, so a member that it does not list may still exist.
     """
-    found = [list(_find_collections(text)) for text in texts]
+    unwrapped = [unwrap(text.content) for text in texts]
+    found = [list(_find_collections(text, item)) if item else [] for text, item in zip(texts, unwrapped, strict=True)]
     collections = [collection for own in found for collection in own]
     kept, superseded, unread, truncated_at = list[Text](), list[Text](), list[Unread](), None
-    for text, own in zip(texts, found, strict=True):
-        truncated = [collection for collection in own if collection.is_truncated]
-        if not truncated:
+    for text, item, own in zip(texts, unwrapped, found, strict=True):
+        if item is None:
             kept.append(text)
             continue
-        lines, replaced = _split_lines(text), 0
+        truncated = [collection for collection in own if collection.is_truncated]
+        if not truncated:
+            kept.append(Text(text.name, item.content))
+            continue
+        lines, replaced = _split_lines(item), 0
         for collection in truncated:
             sections = list(takewhile(_is_from_script, _list_sections(collection.lines, collection.line)))
             end = _find_last_line(sections[-1]) if sections else collection.line
@@ -92,39 +91,36 @@ def trim_truncated(texts: Sequence[Text]) -> TrimmedInput:
                 cause = "this output may be incomplete"
                 unread += (Unread(text.name, last.line - 1, last.command, cause) for last in sections[-1:])
             lines[start:end] = [""] * (end - start)
-        if replaced == len(own) and is_cluster_file(text.content):
+        if replaced == len(own) and item.is_cluster_file:
             superseded.append(text)
         else:
             kept.append(Text(text.name, "\n".join(lines)))
     return TrimmedInput(kept, superseded, unread, truncated_at)
 
 
-def _split_lines(text: Text) -> list[str]:
+def _split_lines(text: UnwrappedText) -> list[str]:
     """Return the lines of ``text``, without the truncated lines that an appended output continues."""
-    lines = plain_lines(text.content)
+    lines = list(text.lines)
     for index, line in enumerate(lines):
-        for start in ("# ovnswap cluster file, version", f"$ {HEADING}"):
-            if start in line and not _END.search(line):
+        for start in (HEADER_START, f"$ {HEADING}"):
+            if start in line and not END_MARKER.search(line):
                 lines[index] = line[line.rindex(start) :]
     return lines
 
 
-def _find_collections(text: Text) -> Iterator[_Collection]:
-    if "ovnswap" not in text.content:
-        return
-    lines = _split_lines(text)
-    headers = {index: match for index, line in enumerate(lines) if (match := _HEADER.search(line))}
-    for start, end in pairwise([*headers, len(lines)]):
+def _find_collections(text: Text, unwrapped: UnwrappedText) -> Iterator[_Collection]:
+    lines = _split_lines(unwrapped)
+    for collection in unwrapped.collections:
+        start, end = collection.start, collection.end
         own = lines[start:end]
-        if len(headers) == 1 and not any(map(str.strip, own[1:])):
+        if len(unwrapped.collections) == 1 and not any(line.strip().strip("$") for line in own[1:]):
             return  # The script failed at its start, for which the reader has a more specific error.
-        if headers[start]["announcement"]:
+        if collection.announces_end:
             # The end marker shares a line with the next header if an editor removed the final line break.
-            is_truncated = not any(map(_END.search, lines[start + 1 : end + 1]))
+            is_truncated = not any(map(END_MARKER.search, lines[start + 1 : end + 1]))
         else:
             is_truncated = _lacks_last_queries(_list_sections(own, start + 1))
-        time = _TIME.search("\n".join(own[:10]))
-        yield _Collection(text, start + 1, own, time[1] if time else "", is_truncated=is_truncated)
+        yield _Collection(text, start + 1, own, collection.time, is_truncated=is_truncated)
 
 
 def _list_sections(lines: Sequence[str], header_line: int) -> list[CommandSection]:

@@ -10,6 +10,7 @@ from typing import NamedTuple, TypeVar
 from harness.addons.pasted import kubectl_tables as tables
 from harness.addons.pasted import line_facts as details
 from harness.addons.pasted import node_files, outage_facts
+from harness.addons.pasted._collections import unwrap
 from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
 from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
@@ -149,7 +150,9 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
     for text in texts:
         check_yaml_size(text.name, text.content)
     facts = PastedFacts()
-    for text in texts:
+    for given in texts:
+        collected = unwrap(given.content)
+        text = Text(given.name, collected.content) if collected is not None else given
         before, logged = facts.size, len(facts.logs)
         first = text.content.lstrip().partition("\n")[0]
         at = leading_timestamp(first) or parse_timestamp(first)
@@ -159,7 +162,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
             at = next(filter(None, map(leading_timestamp, timestamped_lines[section.line - 1 : section.line])), at)
             if command.program == "date":
                 at = parse_timestamp(section.text.strip().partition("\n")[0]) or at
-            facts.failed_requests += find_failed_requests(section, command) if is_cluster_file(first) else ()
+            facts.failed_requests += find_failed_requests(section, command) if collected is not None else ()
             _read_section(facts, *_read_outage_facts(facts, replace(section, at=at), command))
         if facts.size == before and len(facts.logs) == logged:
             try:

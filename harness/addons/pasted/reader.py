@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from harness.addons.pasted._collections import unwrap
 from harness.addons.pasted._truncation import TrimmedInput, trim_truncated
 from harness.addons.pasted._unexplained import describe_unexplained, explain_error
 from harness.addons.pasted.collect import collection_time
@@ -22,7 +23,7 @@ from harness.addons.pasted.facts import PastedFacts, check_one_cluster, gather_f
 from harness.addons.pasted.installation import check_overrides
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
 from harness.addons.pasted.transcript import InputProblem, Text
-from harness.cluster import CENTRAL
+from harness.cluster import CENTRAL, DATABASES
 from harness.errors import BadInput, Refused
 from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
 from harness.util.tagged_text import has_tag
@@ -100,7 +101,28 @@ def _read_newest(
         if trimmed.truncated_at is not None and not gathered.answers:
             raise
         cluster = _handle_merge_error(error, gathered, namespace, is_collected=is_collected, partly=partly)
+    if collected_at:
+        cluster = replace(cluster, checked_nodes=_select_checked_nodes(cluster, gathered, current))
     return replace(cluster, unread=(*outdated, *cluster.unread))
+
+
+def _select_checked_nodes(cluster: KnownCluster, facts: PastedFacts, texts: Sequence[Text]) -> frozenset[str]:
+    """Return the nodes whose two file checks are in the newest collection, or were appended to it.
+
+    A check in another input or in an earlier collection may be older than the damage.
+    """
+    collections = [(text.name, item) for text in texts if (found := unwrap(text.content)) for item in found.collections]
+    newest = max(item.time for _, item in collections)
+    # A check that passed has no output, so its 1-based location is the line after its command.
+    lines = {name: range(item.start + 2, item.end + 2) for name, item in collections if item.time == newest}
+    pod_nodes = {pod.name: pod.node for pod in cluster.view.pods}
+    host_nodes = {host: node.name for node in cluster.view.nodes for host in (node.name, node.address) if host}
+    checked = {
+        (pod_nodes.get(check.pod) or host_nodes.get(check.host), check.database)
+        for check in facts.file_checks
+        if check.source.line in lines.get(check.source.name, ())
+    }
+    return frozenset(node for node in cluster.checked_nodes if all((node, db) in checked for db in DATABASES))
 
 
 def _gather_facts(texts: Sequence[Text], *, partly: bool) -> PastedFacts:

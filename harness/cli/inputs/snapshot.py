@@ -167,7 +167,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     snapshot = ClusterSnapshot(
         view, names or "pasted output", parsed.files, assumptions, parsed.unread, read_at=collected_at
     )
-    has_file_checks = any(collection_time(item.content) and "check-cluster" in item.content for item in texts)
+    has_file_checks = collected_at is not None and bool(parsed.checked_nodes)
     snapshot = replace(snapshot, has_file_checks=has_file_checks, checked_nodes=parsed.checked_nodes)
     note = f"{name} is {snapshot.age} old; run collect.sh again just before you change the cluster"
     return replace(snapshot, notes=(note,)) if snapshot.age else snapshot

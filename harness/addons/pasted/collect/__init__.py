@@ -15,15 +15,13 @@ import subprocess
 from datetime import datetime
 from importlib import resources
 
+from harness.addons.pasted._collections import HEADER_START, unwrap
 from harness.addons.pasted._node_output import update_checksums
 from harness.errors import BadInput
-from harness.util.terminal_text import plain
+from harness.util.terminal_text import decode_lenient, plain  # noqa: F401  # plain is a released name.
 
 VERSION = 1
 """The file format version. Every version must stay readable, because users keep these files."""
-
-_FILE_HEADER_PATTERN = re.compile(r"# ovnswap cluster file, version (\d+)")
-_TIME_PATTERN = re.compile(r"^\$ date .*\n(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)", re.M)
 
 
 def script(*, namespace: str = "", context: str = "") -> str:
@@ -40,11 +38,12 @@ def node_script() -> str:
 
 
 def is_cluster_file(content: bytes | str) -> bool:
-    """Return whether ``content`` was written by any version of the collection script."""
-    prefix = content[:200]
-    if isinstance(prefix, bytes):  # Windows PowerShell saves output as UTF-16.
-        prefix = prefix.replace(b"\0", b"").decode("ascii", errors="ignore")
-    return _FILE_HEADER_PATTERN.match(prefix) is not None
+    """Return whether ``content`` was written by any version of the collection script, in any wrapping.
+
+    A runbook that quotes the script's output is not a cluster file.
+    """
+    found = unwrap(decode_lenient(content) if isinstance(content, bytes) else content)
+    return found is not None and found.is_cluster_file
 
 
 def redact(text: str, name: str) -> str:
@@ -52,14 +51,29 @@ def redact(text: str, name: str) -> str:
 
     Raise :class:`BadInput` for any other input, because names cannot be identified reliably in it.
     """
-    first = _FILE_HEADER_PATTERN.match(text)
-    if first is None or int(first[1]) > VERSION:
+    found = unwrap(text)
+    if found is None or any(collection.version > VERSION for collection in found.collections):
         seen = f"cannot redact {name}, because it is not a cluster file from `ovnswap collect`"
         raise BadInput(
             seen,
             why="names cannot be identified reliably in other formats",
             todo="create a cluster file: sh collect.sh >cluster.txt",
         )
+    if not text.startswith(HEADER_START):
+        if (line := found.find_surrounding_line()) is not None:
+            raise BadInput(
+                f"cannot redact {name}, because line {line} is not output of collect.sh",
+                why="names cannot be identified reliably in other text",
+                todo="delete the text around the cluster file",
+            )
+        text = found.content
+        # The redaction finds names only in objects that start at the beginning of a line.
+        if re.search(r'(?m)^(?!\{"kind":).+\{"kind":"(?:Node|Pod)"', text):
+            raise BadInput(
+                f"cannot redact {name}, because its lines have an unknown prefix",
+                why="names cannot be identified reliably in other formats",
+                todo="pass the unchanged output of collect.sh",
+            )
     known, program = (
         re.search(rf"^{part}='(.*?)'$", _read_collect_script(), re.M | re.S) for part in ("known", "redaction")
     )
@@ -79,13 +93,9 @@ def redact(text: str, name: str) -> str:
 
 
 def collection_time(text: str) -> datetime | None:
-    """Return the collection time of a cluster file, ignoring terminal formatting. Return None for other input."""
-    prefix = plain(text[:1000])
-    if not is_cluster_file(prefix):
-        return None
-    # The time comes later if the file starts with a collection that was interrupted.
-    match = _TIME_PATTERN.search(prefix) or _TIME_PATTERN.search(plain(text))
-    return datetime.fromisoformat(match[1]) if match is not None else None
+    """Return the time of the first collection in ``text``, in any wrapping. Return None for other input."""
+    found = unwrap(text)
+    return next(iter(found.times), None) if found is not None else None
 
 
 def _read_collect_script() -> str:
