@@ -11,6 +11,7 @@ are powered off, were kicked, or had to re-create their databases.
 from __future__ import annotations
 
 import ipaddress
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -114,7 +115,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
     databases, texts, files = [], [], TextFiles()
     for path in paths:
         is_database = False
-        if path != "-":
+        if path != "-" and os.path.isfile(path):  # A pipe can be read only once.
             # Ignore read errors here. The file is then read as text below, which reports the error.
             with suppress(OSError), Path(path).open("rb") as file:
                 is_database = (

@@ -7,13 +7,13 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 
 import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import snapshot
+from harness.cli.inputs._paths import has_path_syntax, select_input_paths, suggesting_path
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, output_options, run_options, source_options
@@ -84,7 +84,8 @@ def check_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
     check_writable(context.params["path"])
     names = _move_files_to_source(context, targets)
     source = ClusterSource.from_context(context)
-    source.require_cluster()
+    with suggesting_path(names[1:]):
+        source.require_cluster()
     request = _build_request(context, names, source)
     if source.backend is None and wait:
         raise BadInput("--wait needs a live cluster", why="input files do not change", todo="use --backend kube")
@@ -144,7 +145,10 @@ def _move_files_to_source(context: click.Context, arguments: Sequence[str]) -> t
 
     A file may have the name of a node. It must not take that node's place, because the node would not be checked.
     """
-    files = tuple(word for word in arguments if _is_file_argument(word))
+    if context.get_parameter_source("backend") is click.core.ParameterSource.COMMANDLINE:
+        files = tuple(filter(has_path_syntax, arguments))
+    else:
+        files = select_input_paths(arguments, context.params["froms"])
     names = tuple(word for word in arguments if word not in files)
     if not names:
         raise BadInput(
@@ -156,13 +160,10 @@ def _move_files_to_source(context: click.Context, arguments: Sequence[str]) -> t
     return names
 
 
-def _is_file_argument(word: str) -> bool:
-    return word == "-" or "/" in word or Path(word).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")
-
-
 def _check_files(source: ClusterSource, request: StopRequest) -> _Answer:
     found = snapshot.read(source)
-    nodes = stop_checks.resolve_nodes(found.view, request.names)
+    with suggesting_path(name for name in request.names if found.view.node(name) is None):
+        nodes = stop_checks.resolve_nodes(found.view, request.names)
     if request.is_permanent:
         checks = [*stop_checks.check_deletion(found.view, nodes, (found.files or {}).get), *_refuse_old_input(found)]
     else:

@@ -8,6 +8,7 @@ import click
 
 from harness.addons.pasted.collect import node_script, redact, script
 from harness.cli.help_text import SectionCommand
+from harness.cli.inputs._paths import expand_directories
 from harness.cli.inputs.files import TextFiles, display_name
 from harness.cli.output import check_writable, write
 from harness.errors import BadInput
@@ -59,4 +60,7 @@ def collect(
         return
     if namespace or kube_context:
         raise BadInput("-n and --context have no effect with --redact", todo="remove them")
+    file, *others = expand_directories([file])
+    if others:
+        raise BadInput("--redact takes one file, but the directory has several", todo="pass the cluster file itself")
     write(redact(TextFiles().read(file, "--redact"), display_name(file)), path)

@@ -42,6 +42,7 @@ from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
 from harness.cli.inputs._changed_settings import ChangedSettings
 from harness.cli.inputs._gate_input import GateInput, build_program, load_input, load_subjects
+from harness.cli.inputs._paths import is_existing_input
 from harness.cli.inputs.changed_files import select_procedures
 from harness.cli.inputs.programs import (
     is_saved_plan,
@@ -496,11 +497,11 @@ def _split_arguments(names: Sequence[str], *, needed: bool = True) -> tuple[tupl
 def _is_cluster_input(name: str, *, first: bool) -> bool:
     """Return whether the argument ``name`` describes the cluster, as opposed to a procedure to test.
 
-    A file from ``ovnswap collect`` always does. A directory or saved kubectl output also does, unless ``first`` is
-    true, because the first argument is expected to be a procedure.
+    A file from ``ovnswap collect`` always does. A directory, a pipe or saved kubectl output also does, unless
+    ``first`` is true, because the first argument is expected to be a procedure.
     """
     if not Path(name).is_file():
-        return not first and Path(name).is_dir() and not match_built_in_procedures(name)
+        return not first and is_existing_input(name) and not match_built_in_procedures(name)
     content = read_bytes(name)
     if is_cluster_file(content):
         return True

@@ -19,6 +19,7 @@ import click
 from click.core import ParameterSource
 
 from harness.cli.help_text import SectionGroup
+from harness.cli.inputs._paths import is_existing_input
 from harness.cli.inputs.files import TextFiles
 from harness.cli.options.aliases import LAB_FAULT_ALIASES
 from harness.cli.options.common import FILE, PATH, lab_options
@@ -65,7 +66,7 @@ class _LabGroup(SectionGroup):
         for word in args:
             previous = arguments[-1] if arguments else ""
             is_value = previous in takes_value and (previous != "--game-day" or word.isdigit())
-            if not is_value and word not in self.commands and Path(word).is_file():
+            if not is_value and word not in self.commands and is_existing_input(word):
                 arguments.append("--from")  # Treat a bare file name as the value of --from.
             arguments.append(word)
         return super().parse_args(ctx, arguments)

@@ -16,7 +16,7 @@ from harness import executors
 from harness.cli import suggestions as same_cluster
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import stdin as standard_input
-from harness.cli.inputs.directories import list_input_files
+from harness.cli.inputs._paths import expand_directories, has_path_syntax
 from harness.cli.inputs.files import display_name
 from harness.cli.options.values import ClusterOptions, selected_versions
 from harness.cluster import Versions
@@ -78,7 +78,7 @@ class ClusterSource:
             specified.discard("files")  # Before 8.3, click reports the command line as the source of an empty argument.
         specified |= {"froms"} if "files" in specified else set()
         is_lab = any(origins.get(name) in _USER_SOURCES for name in LAB_OPTIONS)
-        files = tuple(path for argument in (*options.froms, *options.files) for path in _files_in(argument))
+        files = expand_directories((*options.froms, *options.files))
         options, backend = replace(options, froms=files), options.backend
         text = [name for name in TEXT_OPTIONS if getattr(options, name) and name != "namespace"]
         if modifies_cluster and files:
@@ -185,7 +185,7 @@ class ClusterSource:
         part or text file extension.
         """
         missing = [path for path in self.files if path != "-" and not Path(path).exists()]
-        is_text = "/" in node or Path(node).suffix in (".txt", ".log", ".json", ".yaml", ".yml", ".out")
+        is_text = has_path_syntax(node)
         if not (missing and node and Path(node).is_dir()) and not (
             (self.unnamed or missing or is_text) and Path(node).is_file()
         ):
@@ -256,11 +256,6 @@ class ClusterSource:
 
 def _flag_for_parameter(name: str) -> str:
     return FLAGS_BY_PARAMETER.get(name, "--" + name.replace("_", "-"))
-
-
-def _files_in(path: str) -> list[str]:
-    """Expand a directory to its input files. Return ``[path]`` if it is not a directory or has none."""
-    return [*map(str, list_input_files(Path(path)))] or [path]
 
 
 def _check_compatible(specified: set[str], backend: str | None, text: Sequence[str]) -> None:

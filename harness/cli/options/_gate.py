@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.addons.gate._config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
+from harness.cli.inputs._paths import expand_directories
 from harness.cli.inputs.files import display_name
 from harness.cli.options.budget import parse_duration
 from harness.cli.options.values import ClusterOptions, OptionGroup, selected_versions
@@ -194,7 +195,7 @@ def _with_default_releases(options: GateOptions) -> GateOptions:
 def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions) -> ClusterSpec:
     from harness.addons.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
 
-    cluster = spec_from_files(files, overrides)
+    cluster = spec_from_files(expand_directories(files), overrides)
     print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")
     for assumption in cluster.assumptions:
         print_message(f"assumed: {assumption}")
