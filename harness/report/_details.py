@@ -1,11 +1,13 @@
 """Load and format the details that ``ovnswap explain`` prints below the summary of an ID.
 
-Details are written in a subset of Markdown: paragraphs, headings, lists, tables and code blocks.
+Details are written in a subset of Markdown: paragraphs, headings, lists, tables, links and code blocks.
+details.md is also a page of the manual. Its headings are subjects (level 2), IDs (level 3) and subsections (level 4).
 """
 
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 
@@ -13,18 +15,58 @@ from harness.report.wrapping import wrap_text
 
 _INDENT = "  "
 _ITEM_START = re.compile(r"(?m)^(- |\d\. )")
+_LINK = re.compile(r"\[([^\[\]]+)\]\(([^)\s]+)\)")
+_REPOSITORY_ROOT = "../../"
+"""The start of a link from details.md to a file outside the package."""
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """A section of details.md. ``subject`` is the heading of its group, and ``body`` is Markdown."""
+
+    subject: str
+    heading: str
+    body: str
+
+    @property
+    def ids(self) -> list[str]:
+        return self.heading.split(", ")
+
+
+def load_sections() -> list[Section]:
+    """Return the sections of details.md in page order. Text outside them, such as the table of contents, is skipped."""
+    document = resources.files("harness.report").joinpath("details.md").read_text("utf-8")
+    sections = []
+    for group in document.split("\n## ")[1:]:
+        subject = group.partition("\n")[0]
+        for section in group.split("\n### ")[1:]:
+            heading, _, body = section.partition("\n")
+            sections.append(Section(subject, heading, body.strip()))
+    return sections
 
 
 @cache
 def load_details() -> dict[str, str]:
-    """Return the text of details.md for each ID. A section applies to every ID in its heading."""
-    document = resources.files("harness.report").joinpath("details.md").read_text("utf-8")
-    sections: dict[str, list[str]] = {}
-    for section in document.split("\n## ")[1:]:
-        heading, _, body = section.partition("\n")
-        for name in heading.split(", "):
-            sections.setdefault(name, []).append(body.strip())
-    return {name: "\n\n".join(bodies) for name, bodies in sections.items()}
+    """Return the text of details.md for each ID, without links. A section applies to every ID in its heading."""
+    bodies: dict[str, list[str]] = {}
+    for section in load_sections():
+        # Headings in the JSON output have level 3, regardless of their depth on the page.
+        body = re.sub(r"(?m)^#### ", "### ", remove_links(section.body))
+        for name in section.ids:
+            bodies.setdefault(name, []).append(body)
+    return {name: "\n\n".join(parts) for name, parts in bodies.items()}
+
+
+def remove_links(text: str) -> str:
+    """Replace each link with its label. Add the path of a page outside the package, which ``explain`` cannot print."""
+
+    def format_link(link: re.Match[str]) -> str:
+        label, target = link.groups()
+        if target.startswith(_REPOSITORY_ROOT):
+            return f"{label} ({target.removeprefix(_REPOSITORY_ROOT)})"
+        return label
+
+    return _LINK.sub(format_link, text)
 
 
 def format_details(text: str) -> list[str]:

@@ -5,17 +5,23 @@ To regenerate them, run ``OVN_REWRITE=1 pytest tests/unit/project/test_doc_table
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable, Iterable
+from itertools import groupby
 
 import pytest
 
 from harness.addons.runbooks.command_table import COMMAND_FORMS
+from harness.cli.commands.explain import find_explanation
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
 from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.report._details import load_sections
 from tests.support import api_reference
+from tests.support.cli import ovnswap
 from tests.support.golden import REWRITE
+from tests.support.pages import FINDINGS, LINT_RULES, list_headings, to_anchor
 from tests.support.paths import ROOT
 
 RECOVERIES = "recoveries"
@@ -85,12 +91,43 @@ def format_commands() -> str:
     return "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```", ""])
 
 
+def summarize_id(name: str) -> str:
+    """Return the summary of an ID for details.md, with a link to its finding or lint rule."""
+    anchor = to_anchor(name)
+    if name in list_headings(LINT_RULES.read_text("utf-8")):
+        return f"special cases of the [lint rule](../addons/runbooks/lint/rules.md#{anchor})"
+    title = re.sub(r" \(docs/\S+\)", "", find_explanation(name).title)
+    if name in list_headings(FINDINGS.read_text("utf-8")):
+        return f"{title} ([cause and remediation](../procedures/diagnosis/explanations.md#{anchor}))"
+    return title
+
+
+def format_details_contents() -> str:
+    lines = []
+    listed = set()
+    for subject, sections in groupby(load_sections(), key=lambda section: section.subject):
+        lines.append(f"- **[{subject}](#{to_anchor(subject)})**")
+        for section in sections:
+            for name in section.ids:
+                if name not in listed:
+                    lines.append(f"  - [`{name}`](#{to_anchor(section.heading)}): {summarize_id(name)}")
+                    listed.add(name)
+    return "\n".join(lines) + "\n"
+
+
+def format_faults() -> str:
+    faults = json.loads(ovnswap("explain", "faults", "-o", "json").stdout)["items"]
+    return format_table(("Fault", "Effect"), ((f"`{fault['id']}`", fault["title"]) for fault in faults))
+
+
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/runbook-formats.md", "commands"): format_commands,
     ("docs/reference/properties.md", "table"): format_properties,
     ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
     ("docs/reference/safety-rules.md", "routes"): format_unenforced_rules,
     ("bench/results.md", "orders"): format_orders,
+    ("docs/reference/rehearsals.md", "faults"): format_faults,
+    ("harness/report/details.md", "contents"): format_details_contents,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
     ("docs/reference/cluster-view.md", "classes"): api_reference.format_cluster_view,
     ("docs/reference/cluster-view.md", "health"): api_reference.format_health_functions,

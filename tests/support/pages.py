@@ -1,0 +1,24 @@
+"""Helpers for the Markdown pages of the manual."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.paths import ROOT
+
+DETAILS = ROOT / "harness" / "report" / "details.md"
+FINDINGS = ROOT / "harness" / "procedures" / "diagnosis" / "explanations.md"
+LINT_RULES = ROOT / "harness" / "addons" / "runbooks" / "lint" / "rules.md"
+
+
+def remove_code_blocks(text: str) -> str:
+    return re.sub(r"(?ms)^```.*?^```", "", text)
+
+
+def list_headings(text: str) -> list[str]:
+    return re.findall(r"(?m)^#+ (.*)$", remove_code_blocks(text))
+
+
+def to_anchor(heading: str) -> str:
+    """Return the anchor that GitHub generates for the first heading with this text."""
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
