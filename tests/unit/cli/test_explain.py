@@ -15,7 +15,7 @@ from harness.procedures.safety_rules import RULES, NotEnforced, Route
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
-from harness.report._details import format_details, load_details
+from harness.report._details import format_details, load_details, remove_links
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 
@@ -144,3 +144,12 @@ def test_format_details_formats_each_kind_of_block() -> None:
     )
     lines = ["", "Title", "", "  One line:", "  - an item", "", "  - ID: a", "    Fix: b", "", "    ls  -l"]
     assert format_details(text) == lines
+
+
+def test_remove_links_keeps_path_only_for_pages_outside_package() -> None:
+    text = "[`ovnswap explain lab`](#lab), [two\nlines](../../docs/a.md#b), [a rule](../addons/rules.md#c)"
+    assert remove_links(text) == "`ovnswap explain lab`, two\nlines (docs/a.md#b), a rule"
+
+
+def test_load_details_omits_subjects_and_keeps_heading_level() -> None:
+    assert set(re.findall(r"(?m)^#+ ", "\n".join(load_details().values()))) == {"### "}
