@@ -21,7 +21,7 @@ STATEMENTS = (
     ("docs/explanation/design.md", "from v1.10.0 up to {newest_kube_ovn}"),
     ("docs/how-to/lint.md", "must succeed on both v1.13.15 and {kube_ovn}"),
     ("docs/how-to/rehearse.md", "tested: Kube-OVN {kube_ovn}; Kubernetes {kubernetes}"),
-    ("docs/reference/gate.md", "the current release: Kubernetes {kubernetes} and Kube-OVN {kube_ovn}"),
+    ("docs/reference/gate.md", "the newest examined release, Kube-OVN {kube_ovn}, or to Kubernetes {kubernetes}"),
     ("docs/reference/pytest.md", "Sets the release. The default is {kube_ovn}"),
     ("docs/reference/rehearsals.md", f"| Any other rehearsal | {_ALL_VERSIONS}"),
 )
