@@ -20,7 +20,7 @@ from harness.cli.output import check_writable, write
 from harness.errors import BadInput
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data as data
-from harness.report._details import format_details, load_details
+from harness.report._details import format_details, load_details, remove_links
 from harness.report.wrapping import wrap_text
 from harness.util.shipped import document_sections
 
@@ -63,7 +63,7 @@ def explanations() -> tuple[Explanation, ...]:
     entries = []
     for name, paragraphs in document_sections("harness.procedures.diagnosis", "explanations.md").items():
         title, cause, diagnosis, remediation = (
-            paragraphs[label] for label in ("Meaning", "Cause", "Diagnosis", "Remediation")
+            remove_links(paragraphs[label]) for label in ("Meaning", "Cause", "Diagnosis", "Remediation")
         )
         sources = tuple(paragraphs["References"].removeprefix("- ").split(" - "))
         entries.append(

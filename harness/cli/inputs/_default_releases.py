@@ -54,5 +54,5 @@ def report_older_releases(source: ClusterSource, cause: str) -> None:
     if missing:
         print_message(
             f"note: {cause} selects the older default releases, so that earlier runs stay reproducible; "
-            f"for the current releases, add {' '.join(missing)}"
+            f"for the newest examined releases, add {' '.join(missing)}"
         )

@@ -134,8 +134,7 @@ _lab_options = combine_options(
         metavar="FAULT@NODE",
         multiple=True,
         help="Start the lab with this fault, such as wipe@NODE or node-loss@NODE. Repeatable. "
-        "FAULT is a node fault from `rehearse --faults`, or nb-damaged, sb-damaged, kicked, node-deleted, "
-        "new-address or retried-write.",
+        "FAULT is a node fault, or a fault that `ovnswap explain faults` marks as only for this option.",
     ),
     shared_option("--kubernetes", metavar="1.20", help="Kubernetes release. 1.22 and later support pod-deletion-cost."),
     shared_option("--kube-ovn", metavar="v1.13.15", help="Kube-OVN release. Also selects the OVS that it ships."),

@@ -22,7 +22,7 @@ UNREPORTED = {
     "they only read": """
         ask backup check_conversion check_files configuration copies felt file_damage files fired identity list_logs
         list_port_owners now pod_stops previous_log query_ports raft_events rollout_status rows rows_aside status
-        status_text told verify_files watch_quorum watch_switches
+        query_server status_text told verify_files watch_quorum watch_switches
     """,
     "they manage the lab, its lock or its clock": """
         acquire at_next_election check_can_change cli_environment client close dry_run guard leftovers overhear

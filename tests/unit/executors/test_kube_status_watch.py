@@ -11,6 +11,7 @@ import pytest
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.executors.kind.executor import KindExecutor
+from harness.executors.kind.faults import KindFaults
 from harness.executors.kube import ovsdb_commands
 from harness.executors.kube._peer_contact import find_contact
 from harness.executors.kube.executor import POLL_INTERVAL
@@ -205,6 +206,7 @@ def test_contact_uses_connections_if_status_has_no_times(lab, is_connected):
 
 def test_kind_executor_observes_quorum_while_sleeping(real, session):
     real.__class__ = KindExecutor  # Its constructor needs Docker.
+    real._injector = KindFaults(real.installation.directory, real._address, real._run_in_pod)
     started = real.now()
     real.sleep(31.0)
     session.view()

@@ -108,7 +108,7 @@ def find_bad_references(page: Path, text: str) -> list[str]:
 
 
 def test_explain_references_link_to_their_sections() -> None:
-    pages = (*PAGES, LINT_RULES, ROOT / "README.zh.md")
+    pages = (*PAGES, FINDINGS, LINT_RULES, ROOT / "README.zh.md")
     assert [(page, name) for page in pages for name in find_bad_references(page, page.read_text("utf-8"))] == []
 
 
