@@ -290,7 +290,7 @@ def _without_status(section: CommandSection) -> Iterator[StatusResponse | Storag
 def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
     forms = (_NAMED_STORAGE, _CHECKED_POD, _CHECKED)
     pods: dict[str, str] = {}
-    has_storage_status = "b status: " in section.text or "get dbstatus in pod" in section.text
+    has_storage_status = "b status: " in section.text or "b db status status: " in section.text
     for number, raw in section.lines() if has_storage_status else ():
         line = (
             strip_line_prefixes(raw, lambda candidate: any(form.fullmatch(candidate) for form in forms))

@@ -74,6 +74,13 @@ def test_storage_error_of_replaced_pod_has_no_member(error: str) -> None:
     assert_unidentified(CLUSTER + dbstatus(OLD_POD, error))
 
 
+@pytest.mark.parametrize("command", ["", "$ kubectl ko nb dbstatus | grep -v pod\n"], ids=["no command", "grep"])
+def test_storage_error_without_any_heading_has_no_member(command: str) -> None:
+    healthy = "nb db status status: ok\nsb db status status: ok\n"
+    assert find_refusals(CLUSTER + command + healthy) == []
+    assert_unidentified(f"{CLUSTER}{command}nb db status status: {ERROR}\n{healthy}")
+
+
 def test_healthy_storage_of_replaced_pod_neither_blocks_nor_clears() -> None:
     assert find_refusals(CLUSTER + dbstatus(OLD_POD)) == []
     assert find_repairable(CLUSTER + dbstatus(PODS[A], ERROR) + dbstatus(OLD_POD)) == [A]
