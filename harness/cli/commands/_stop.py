@@ -185,6 +185,8 @@ def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> lis
     restarting = {found.view.name_at(host) for check in passed for host in check.hosts}
     if not found.has_file_checks or not restarting <= found.checked_nodes:
         seen = "the input does not show that the database files were verified"
+        if unchecked := sorted(restarting - found.checked_nodes):
+            seen += f" on {', '.join(unchecked)}"
         refusal = Check(stop_checks.RESTART, REFUSED, seen, "a damaged file is only noticed at the next start")
         checks = [check for check in checks if check.id != stop_checks.RESTART]
         checks.append(replace(refusal, todo=stop_checks.COLLECT_ADVICE))

@@ -47,7 +47,7 @@ _CHANGE_FINDINGS = ("HALFWAY", "ROLLOUT", "DRIFT")
 _CORDON = "node.kubernetes.io/unschedulable"
 _RESTART_FACTS = (Fact.NODE_IPS, Fact.LABELLED)
 COLLECT_ADVICE = "ovnswap collect | sh >cluster.txt, then pass that file"
-_STATUS_ADVICE = "wait for the other members; if they do not recover: ovnswap status"
+_STATUS_ADVICE = "wait if another member is only restarting; otherwise, follow the advice of ovnswap status"
 
 
 def resolve_nodes(view: ClusterView, names: Iterable[str]) -> tuple[Node, ...]:
