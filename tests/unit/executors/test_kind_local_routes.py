@@ -59,3 +59,18 @@ def test_routes_bypass_default_gateway_only_for_cluster_ranges() -> None:
     routes = [json.loads(line)[0] for line in lines]
     assert {route["dst"]: route.get("gateway") for route in routes} == gateways
     assert {route["dev"] for route in routes} == {"eth1"}
+
+
+@pytest.mark.skipif(not (shutil.which("ip") and shutil.which("unshare")), reason="needs iproute2 and unshare")
+def test_main_table_has_only_routes_of_cni_for_cluster_ranges() -> None:
+    """The script runs at each start of the kubelet, also on a node that has the route of an earlier release."""
+    script = f"""routes=$1
+{NODE_NETWORK}
+ip route add 10.16.0.0/16 dev eth1 metric 4096
+sh "$routes" add 10.96.0.0/12 10.16.0.0/16 fd00:10:96::/112
+ip -j route show table main root 10.0.0.0/8
+"""
+    unshare = ["unshare", "--net"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--net"]
+    command = [*unshare, "sh", "-c", script, "node", str(KIND / "local-routes.sh")]
+    routes = json.loads(subprocess.run(command, capture_output=True, text=True, check=True).stdout)
+    assert [(route["dst"], route.get("gateway")) for route in routes] == [("10.16.0.0/16", "172.18.0.3")]
