@@ -1,4 +1,4 @@
-"""Change the members of one installation of the current Kube-OVN release, with the guarded procedures.
+"""Change the members of one installation of the newest examined Kube-OVN release, with the guarded procedures.
 
 The first scenario is the default run on kind. CI runs the second one on kind.
 """
@@ -11,6 +11,7 @@ from harness import scenario
 from harness.cluster import Database
 from harness.cluster.spec import TODAY
 from harness.executor import LabExecutor
+from harness.executors.kind._pod_network import find_network_problems
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from scenarios import support
@@ -22,6 +23,7 @@ def test_guarded_replace_remove_and_add_keep_quorum_and_every_write(ovn: support
     executor = support.cluster(ovn, 3, spares=1, versions=TODAY)
     members = set(support.labelled_nodes(executor))
     spare = executor.view().nodes[-1].name
+    assert_pod_network_works(executor)
 
     replaced = support.leader(executor, Database.NB)
     members = (members - {replaced}) | {spare}
@@ -45,6 +47,7 @@ def test_guarded_replace_remove_and_add_keep_quorum_and_every_write(ovn: support
 @support.NOT_IN_DEFAULT_KIND_RUN
 def test_guarded_remove_of_leader_keeps_quorum_and_every_write(ovn: support.ClusterFactory, ovn_record) -> None:
     executor = support.cluster(ovn, 3, versions=TODAY)
+    assert_pod_network_works(executor)
     removed = support.leader(executor, Database.NB)
     members = set(support.labelled_nodes(executor)) - {removed}
 
@@ -61,4 +64,15 @@ def change_members(executor: LabExecutor, plan: Plan, members: set[str], *, kick
     assert outcome.result.kicks == kicks
     assert outcome.end.expected == {node.address for node in outcome.end.view.nodes if node.name in members}
     assert outcome.stall() <= executor.timing.election, "no write should wait longer than one election"
+    assert_pod_network_works(executor)
     return outcome
+
+
+def assert_pod_network_works(executor: LabExecutor) -> None:
+    """Assert that a new pod on each node gets an address, and that its node reaches it.
+
+    Only Kube-OVN's chart has a data plane. The simulator and the offline image have nothing to check.
+    """
+    if executor.name == "kind" and scenario.has_data_plane():
+        problems = find_network_problems(executor.view())
+        assert not problems, "\n".join(problems)

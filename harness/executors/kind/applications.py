@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import itertools
-import json
 import re
-import subprocess
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from harness.cluster import CENTRAL
-from harness.errors import OvnswapError
-from harness.executors.kind import lab_script
+from harness.executors.kind import _pods
 from harness.executors.kind.executor import KindExecutor
 
 APPLICATION_LABEL = "ovnswap-application"
@@ -26,8 +22,7 @@ PING_INTERVAL = 0.2
 POD_INTERVAL = 2.0
 """Seconds between deleting one new pod and creating the next."""
 
-TIMEOUT = 300
-"""Seconds that a pod may wait for its address, and that traffic may take to resume."""
+TIMEOUT = _pods.TIMEOUT
 
 BASELINE_PODS = 3
 
@@ -65,17 +60,16 @@ def measure_applications(executor: KindExecutor, node: str) -> Iterator[Applicat
 
     The result is complete after the block. Raises OvnswapError if a pod gets no address or traffic does not resume.
     """
-    namespace = executor.view().namespace
-    image = _kubectl(f"get deployment {CENTRAL} -n {namespace} -o jsonpath={{.spec.template.spec.containers[0].image}}")
+    image = _pods.find_image(executor.view().namespace)
     impact = ApplicationImpact()
     stopping = threading.Event()
     names = (f"new-{number}" for number in itertools.count())
 
     def time_new_pod() -> float:
         name, started = next(names), time.monotonic()
-        _start_pod(name, node, image, ["sleep", "infinity"])
+        _pods.start_pod(name, node, image, app=APPLICATION_LABEL, command=["sleep", "infinity"])
         seconds = time.monotonic() - started
-        _kubectl(f"delete pod {name} --wait=false")
+        _pods.kubectl(f"delete pod {name} --wait=false")
         return round(seconds, 1)
 
     def create_pods() -> None:
@@ -83,12 +77,14 @@ def measure_applications(executor: KindExecutor, node: str) -> Iterator[Applicat
             impact.address_waits.append(time_new_pod())
 
     def read_replies() -> dict[int, float]:
-        return parse_replies(_kubectl("logs sender --timestamps"))
+        return parse_replies(_pods.kubectl("logs sender --timestamps"))
 
     try:
-        _start_pod("receiver", node, image, ["sleep", "infinity"])
-        address = _kubectl("get pod receiver -o jsonpath={.status.podIP}")
-        _start_pod("sender", node, image, ["ping", "-n", "-i", str(PING_INTERVAL), address])
+        _pods.start_pod("receiver", node, image, app=APPLICATION_LABEL, command=["sleep", "infinity"])
+        address = _pods.kubectl("get pod receiver -o jsonpath={.status.podIP}")
+        _pods.start_pod(
+            "sender", node, image, app=APPLICATION_LABEL, command=["ping", "-n", "-i", str(PING_INTERVAL), address]
+        )
         executor.wait(read_replies, TIMEOUT, "traffic between two pods")
         impact.baseline_waits = [time_new_pod() for _ in range(BASELINE_PODS)]
         with ThreadPoolExecutor(1) as pool:
@@ -103,33 +99,4 @@ def measure_applications(executor: KindExecutor, node: str) -> Iterator[Applicat
         executor.wait(lambda: len(read_replies()) > count, TIMEOUT, "traffic between the pods to resume")
         impact.replies = read_replies()
     finally:
-        _kubectl(f"delete pods -l app={APPLICATION_LABEL} --wait=false")
-
-
-def _start_pod(name: str, node: str, image: str, command: Sequence[str]) -> None:
-    """Create a pod, and wait until it has an address."""
-    container = {
-        "name": "main",
-        "image": image,
-        "imagePullPolicy": "IfNotPresent",
-        "command": list(command),
-        "securityContext": {"capabilities": {"add": ["NET_RAW"]}},
-    }
-    spec = {"nodeName": node, "terminationGracePeriodSeconds": 1, "containers": [container]}
-    pod = {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {"name": name, "labels": {"app": APPLICATION_LABEL}},
-        "spec": spec,
-    }
-    _kubectl("create --validate=false -f -", stdin=json.dumps(pod))
-    _kubectl(f"wait pod/{name} --for=jsonpath={{.status.podIP}} --timeout={TIMEOUT}s")
-
-
-def _kubectl(arguments: str, stdin: str = "") -> str:
-    directory = lab_script.lab_directory()
-    command = [str(directory / "kubectl"), f"--kubeconfig={directory / 'kubeconfig'}", *arguments.split()]
-    result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=2 * TIMEOUT, check=False)
-    if result.returncode != 0:
-        raise OvnswapError(f"kubectl {arguments} failed", why=result.stderr.strip())
-    return result.stdout
+        _pods.kubectl(f"delete pods -l app={APPLICATION_LABEL} --wait=false")
