@@ -33,12 +33,13 @@
 #   LAB_KIND            The kind binary (default: kind on PATH, or else the one that ovnswap downloaded for this lab).
 #   LAB_INSTALL         "lab" (default) is the offline image: Debian's OVN with the lab's own start script, without a data
 #                       plane. "kube-ovn" installs the real Helm chart, and requires helm and the openvswitch kernel
-#                       module. LAB_CHART, LAB_VALUES and LAB_IMAGE each imply "kube-ovn".
+#                       module. LAB_CHART, LAB_CHARTS, LAB_VALUES and LAB_IMAGE each imply "kube-ovn".
 #   LAB_CHART           "v1" (default), "v2", or the path of a local chart.
 #   LAB_CHARTS          The URL of another chart repository.
 #   LAB_VALUES          A values file for the chart.
 #   LAB_IMAGE           A Kube-OVN image in the local Docker, to use instead of the published image.
-#   LAB_RELEASE         The Kube-OVN release to emulate or install.
+#   LAB_RELEASE         The Kube-OVN release to emulate or install. For pytest and ovnswap, it implies "kube-ovn" unless
+#                       LAB_SCRIPTS is set.
 #   LAB_PLACEMENT       How ovn-central selects its nodes: "selector" or "affinity" (default: as in the release's chart).
 #   LAB_NAMESPACE       The namespace of ovn-central (default: kube-system).
 #   LAB_SSL             Set to 1 to use TLS for Raft, the clients and northd.
@@ -74,7 +75,7 @@ source ci/kind/directory.sh
 [ $# = 0 ] || adopt_earlier_lab
 
 CHART_SETTINGS=${LAB_CHART:-}$VALUES$LOCAL_IMAGE
-[ -n "$CHART_SETTINGS" ] && INSTALL=${LAB_INSTALL:-kube-ovn} || INSTALL=${LAB_INSTALL:-lab}
+[ -n "$CHART_SETTINGS${LAB_CHARTS:-}" ] && INSTALL=${LAB_INSTALL:-kube-ovn} || INSTALL=${LAB_INSTALL:-lab}
 [ $EUID = 0 ] && command -v micromamba >/dev/null && KUBERNETES=1.34 || KUBERNETES=''
 [ "$INSTALL" = lab ] || [ -n "$LOCAL_IMAGE" ] || KUBERNETES=''
 KUBERNETES=${LAB_KUBERNETES-$(cat "$DIR/kubernetes" 2>/dev/null || echo $KUBERNETES)}

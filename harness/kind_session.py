@@ -7,6 +7,7 @@ import os
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -98,7 +99,9 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
         try:
             lab_script.lab_directory()  # Validate LAB_NAME and LAB_DIR first.
             control_planes = _cluster.choose_control_planes(report)
-            report(f"using {_choose_installation(config)}")
+            chosen = _choose_installation(config)
+            report(f"using {chosen}")
+            settings = replace(settings, chart_version=chosen.version)
             is_requested = bool(os.environ.get(_cluster.CONTROL_PLANES_VARIABLE))
             if control_planes == 1 and not is_requested:
                 stack.enter_context(_cluster.set_variables({_PROTECT_VARIABLE: "1"}))

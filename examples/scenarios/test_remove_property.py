@@ -27,7 +27,8 @@ from runbooks import ours
     seed=st.integers(0, 2**32 - 1),
 )
 def test_remove_never_loses_quorum(ovn, members, role, compatibility, seed):
-    # All examples share the ovn fixture, so each one creates and closes its own cluster. TODAY has current releases.
+    # All examples share the ovn fixture, so each one creates and closes its own cluster.
+    # TODAY has the newest examined releases.
     spec = ClusterSpec(members=members, versions=TODAY, version_compatibility=compatibility)
     with ovn.closing(spec, Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)

@@ -7,8 +7,11 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
+import click
+
 from harness import executors
 from harness.cli.interrupts import protect_cleanup
+from harness.cli.options._sources import is_option_set
 from harness.cli.output import print_message, write_with_fallback
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster import ClusterView, Versions
@@ -68,16 +71,17 @@ def run(request: RehearsalRequest, options: RehearseOptions, *, keep: bool) -> E
     executors.require(BACKEND)
     control_planes = _cluster.choose_control_planes(print_message)
     predictions = _choose_cases(request, options, fault_types, control_planes)
+    is_release_requested = _is_release_requested(options)  # The next line sets LAB_RELEASE even without a request.
     with _cluster.set_variables(_select_chart_release(request.case.spec)):
-        chosen = installation.choose_installation()
+        chosen = installation._choose(is_release_requested=is_release_requested)
         print_message(f"on: {BACKEND} (lab with real pods), with {chosen}")
         _announce(predictions)
-        settings = _cluster.ClusterSettings(keep=keep, protect_cleanup=protect_cleanup)
+        settings = _cluster.ClusterSettings(keep=keep, chart_version=chosen.version, protect_cleanup=protect_cleanup)
         with (
             _cluster.set_variables({lab_script.INSTALL_VARIABLE: chosen.install}),
             _cluster.provide(settings, control_planes, print_message),
         ):
-            return _run_cases(request, options, predictions, str(chosen))
+            return _run_cases(request, options, predictions, chosen)
 
 
 # -- Validation --
@@ -198,6 +202,16 @@ def _announce(predictions: Sequence[Prediction]) -> None:
         print_message(f"  {number}. {formatting.describe_case(prediction.summary.case)}")
 
 
+def _is_release_requested(options: RehearseOptions) -> bool:
+    """Return whether the user has asked for a Kube-OVN release, which the offline image must then not replace."""
+    if os.environ.get("LAB_RELEASE"):
+        return True
+    context = click.get_current_context()
+    # A replay command names the simulator's releases, even if it repeats a run with the offline image.
+    is_replay = options.is_one_run and is_option_set(context, "kubernetes")
+    return is_option_set(context, "kube_ovn") and not is_replay
+
+
 def _select_chart_release(spec: ClusterSpec) -> dict[str, str]:
     """Return the variable that selects the rehearsed Kube-OVN release, unless the user has chosen what to install."""
     has_local_chart = (os.environ.get("LAB_CHART") or "v1") not in ("v1", "v2")
@@ -212,8 +226,9 @@ def _select_chart_release(spec: ClusterSpec) -> dict[str, str]:
 class _Progress(runs.ComparisonListener):
     """Prints the progress of the runs, and remembers the lab's node names and releases for the report."""
 
-    def __init__(self, total: int) -> None:
+    def __init__(self, total: int, *, is_emulated: bool) -> None:
         self._total = total
+        self._is_emulated = is_emulated
         self.node_names: dict[str, str] = {}
         self.releases = ""
         self.versions: Versions | None = None
@@ -225,8 +240,9 @@ class _Progress(runs.ComparisonListener):
         self.node_names.update(names)
         self.versions = versions = view.versions
         kubernetes = ".".join(map(str, versions.kubernetes))
+        product = "emulated Kube-OVN" if self._is_emulated else "Kube-OVN"
         self.releases = (
-            f"; Kubernetes {kubernetes}, Kube-OVN {versions.kube_ovn or 'unknown'}, OVS {versions.ovs or 'unknown'}"
+            f"; Kubernetes {kubernetes}, {product} {versions.kube_ovn or 'unknown'}, OVS {versions.ovs or 'unknown'}"
         )
 
     def record_run(self) -> AbstractContextManager[RunRecorder | None]:
@@ -234,7 +250,10 @@ class _Progress(runs.ComparisonListener):
 
 
 def _run_cases(
-    request: RehearsalRequest, options: RehearseOptions, predictions: Sequence[Prediction], lab: str
+    request: RehearsalRequest,
+    options: RehearseOptions,
+    predictions: Sequence[Prediction],
+    chosen: installation.KindInstallation,
 ) -> ExitCode:
     """Run the cases in the existing cluster, and print the report. After Ctrl-C, it covers the finished cases."""
     requested = request.case.spec
@@ -244,7 +263,8 @@ def _run_cases(
         versions=requested.versions,
         version_compatibility=requested.version_compatibility,
     )
-    progress, is_interrupted = _Progress(len(predictions)), False
+    progress = _Progress(len(predictions), is_emulated=chosen.install == lab_script.OFFLINE)
+    is_interrupted = False
     comparisons: list[Comparison] = []
     try:
         for comparison in runs.compare_cases(predictions, lambda: executors.create(BACKEND, spec), progress):
@@ -254,7 +274,7 @@ def _run_cases(
         is_interrupted = True
     report = formatting.ComparisonReport(
         BACKEND,
-        lab + progress.releases,
+        f"{chosen}{progress.releases}",
         progress.node_names,
         len(predictions),
         comparisons,

@@ -12,22 +12,27 @@ from harness.util.phrases import join_names
 from harness.util.quoting import clean
 
 
-def list_release_remarks(versions: Collection[Versions]) -> list[Remark]:
-    """Return the ``tested`` remark and the warning, if any. Return no remarks if ``versions`` is empty."""
+def list_release_remarks(versions: Collection[Versions], *, is_emulated: bool = False) -> list[Remark]:
+    """Return the ``tested`` remark and the warning, if any. Return no remarks if ``versions`` is empty.
+
+    Set ``is_emulated`` if real pods ran the offline image, which could otherwise be mistaken for Kube-OVN.
+    """
     if not versions:
         return []
     ordered = sorted(versions, key=lambda entry: (parse_release(entry.kube_ovn), entry.kube_ovn, entry.kubernetes))
     kube_ovn = dict.fromkeys(entry.kube_ovn or "unknown" for entry in ordered)
     kubernetes = [_format_kubernetes(release) for release in sorted({entry.kubernetes for entry in versions})]
-    remarks = [Remark("tested", f"Kube-OVN {join_names(kube_ovn)}; Kubernetes {join_names(kubernetes)}")]
+    product = "emulated Kube-OVN" if is_emulated else "Kube-OVN"
+    remarks = [Remark("tested", f"{product} {join_names(kube_ovn)}; Kubernetes {join_names(kubernetes)}")]
     if unexamined := describe_unexamined(ordered):
         remarks.append(Remark("warning", unexamined, f"not examined: {join_names(find_unexamined(ordered))}"))
     return remarks
 
 
-def format_releases(versions: Collection[Versions]) -> list[str]:
+def format_releases(versions: Collection[Versions], *, is_emulated: bool = False) -> list[str]:
     """Return one unabbreviated line for each remark of :func:`list_release_remarks`."""
-    return [f"{remark.label}: {clean(remark.text)}" for remark in list_release_remarks(versions)]
+    remarks = list_release_remarks(versions, is_emulated=is_emulated)
+    return [f"{remark.label}: {clean(remark.text)}" for remark in remarks]
 
 
 def serialize_releases(versions: Versions | None) -> dict[str, object]:

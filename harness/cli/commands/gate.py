@@ -122,7 +122,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @shared_option(
     "--kube-ovn",
     metavar="v1.13.15",
-    help="Test only this Kube-OVN release. Default: the current one. A failure on others is a warning.",
+    help="Test only this Kube-OVN release. Default: the newest examined release. A failure on others is a warning.",
 )
 @shared_option(
     "--ovs",
@@ -254,10 +254,10 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     PROCEDURE is guarded, documented, one of their verbs (guarded:remove), or your own Python function as
     package.module:function. The function is imported from the current directory and runs without a sandbox.
 
-    The gate simulates each argument on the cluster that ovnswap.toml or the options state, or else on the current
-    releases. Until the time budget expires, it tests fault-free runs, single faults, known failures, random schedules
-    and pairs of faults. The most revealing faults run first, and the default budget covers only a sample of them. It
-    then replays the worst run on real ovsdb-server processes. The runs decide, and lint only adds warnings.
+    The gate simulates each argument on the cluster that ovnswap.toml or the options state, or else on the newest
+    examined releases. Until the time budget expires, it tests fault-free runs, single faults, known failures, random
+    schedules and pairs of faults. The most revealing faults run first, and the default budget covers only a sample of
+    them. It then replays the worst run on real ovsdb-server processes. The runs decide, and lint only adds warnings.
 
     Documents and shell scripts are interpreted as written, with each ARGUMENT, on clusters that have the nodes they
     name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap

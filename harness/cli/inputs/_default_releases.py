@@ -13,7 +13,7 @@ from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY
 
 
 def with_current_releases(source: ClusterSource) -> ClusterSource:
-    """Return ``source`` with the current releases as its defaults."""
+    """Return ``source`` with the newest examined releases as its defaults."""
     return replace(source, releases=TODAY)
 
 
@@ -41,7 +41,7 @@ def with_replayed_ovs(source: ClusterSource) -> ClusterSource:
 
 
 def report_older_releases(source: ClusterSource, cause: str) -> None:
-    """Print that ``cause``, such as ``--seed``, selects the older default releases, and how to select the current ones.
+    """Print that ``cause``, such as ``--seed``, selects the older default releases, and how to select the newer ones.
 
     Print nothing if input files or options determine every release.
     """

@@ -185,7 +185,7 @@ class OptionResolver:
 
 
 def _with_default_releases(options: GateOptions) -> GateOptions:
-    """Return ``options`` with the releases to test. The current release takes the place of each unstated one."""
+    """Return ``options`` with the releases to test. The newest examined release replaces each unstated one."""
     profiles = tuple(dict.fromkeys(selected_versions(options.cluster, profile) for profile in CURRENT_PROFILES))
     if options.strict:
         return replace(options, profiles=profiles)

@@ -18,6 +18,7 @@ from filelock import FileLock, Timeout
 from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, OvnswapError
 from harness.executors.kind import _download, _host, lab_script, requirements
+from harness.executors.kind._kind_version import check_kind_version
 
 CONTROL_PLANES_VARIABLE = "LAB_CONTROL_PLANES"
 
@@ -36,11 +37,13 @@ class ClusterSettings:
 
     Attributes:
         keep: Whether to keep a newly created cluster. A cluster that already existed is always kept.
+        chart_version: The Kube-OVN release whose chart will be installed, or "" for the offline image.
         show_output: Creates the context in which kind prints its own progress.
         protect_cleanup: Creates the context in which the cluster is deleted.
     """
 
     keep: bool = False
+    chart_version: str = ""
     kubeconfig: str | None = None
     kubectl: str | None = None
     show_output: Callable[[], AbstractContextManager[None]] = nullcontext
@@ -156,6 +159,8 @@ def provide(settings: ClusterSettings, control_planes: int, report: Reporter) ->
         kubectl = Path(settings.kubectl or shutil.which("kubectl") or directory / "kubectl")
         cluster = executor.make_kind_cluster(kubeconfig, image, kind, kubectl)
         existed = name in _query_kind(kind, "clusters")
+        if settings.chart_version and image is None and not existed and not _host.are_checks_skipped():
+            check_kind_version(kind, settings.chart_version, report)
         try:
             report(f"reusing cluster {name}" if existed else f"creating cluster {name}")
             with settings.show_output():

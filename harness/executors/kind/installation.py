@@ -63,7 +63,13 @@ def choose_installation() -> KindInstallation:
     Raises :class:`BadInput` if the requested installation is unavailable. It is never silently replaced with the other
     kind of installation.
     """
-    if os.environ.get(INSTALL_VARIABLE) or lab_script.uses_chart():
+    return _choose(is_release_requested=bool(os.environ.get("LAB_RELEASE")))
+
+
+def _choose(*, is_release_requested: bool) -> KindInstallation:
+    # With LAB_SCRIPTS, the release describes those scripts, which only run in the offline image.
+    requires_release = is_release_requested and not os.environ.get("LAB_SCRIPTS")
+    if os.environ.get(INSTALL_VARIABLE) or lab_script.uses_chart() or requires_release:
         return _require_install_mode(os.environ.get(INSTALL_VARIABLE) or CHART, "requested")
     if offline_only := [variable for variable in OFFLINE_VARIABLES if os.environ.get(variable)]:
         return KindInstallation(OFFLINE, f"{offline_only[0]} is set")

@@ -28,7 +28,7 @@ INSTALL_VARIABLE = "LAB_INSTALL"
 
 OFFLINE, CHART = "lab", "kube-ovn"
 
-CHART_VARIABLES = ("LAB_CHART", "LAB_VALUES", "LAB_IMAGE")
+CHART_VARIABLES = ("LAB_CHART", "LAB_CHARTS", "LAB_VALUES", "LAB_IMAGE")
 """The environment variables that select the Helm chart if any of them is set and ``LAB_INSTALL`` is not."""
 
 SETUP_TIMEOUT = 2400

@@ -28,6 +28,7 @@ PROGRAMS = {
         *) echo id ;;
     esac""",
     "kind": """case "$1 $2" in
+        "version ") cat "$STATE/kind-version" ;;
         "get clusters") cat "$STATE/clusters" ;;
         "export kubeconfig") echo "current-context: kind-fake" >>"$6" ;;
         "get nodes") printf 'fake-%s\\n' control-plane worker worker2 worker3 ;;
@@ -82,6 +83,7 @@ def create_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     machine = Machine(tmp_path)
     for name in ("calls", "clusters", "crds", "module", "docker-info", "docker-endpoint", "docker-save-help"):
         machine.write(name)
+    machine.write("kind-version", "kind v0.27.0 go1.24.4 linux/amd64\n")
     for name, body in PROGRAMS.items():
         path = f"{LAB}/{name}" if name == "kubectl" else f"bin/{name}"
         machine.write(path, f'#!/bin/bash\necho "{name} $*" >>"$STATE/calls"\n{body}\n').chmod(0o755)

@@ -170,6 +170,7 @@ def test_rehearse_notes_different_target_role_if_leadership_cannot_be_moved(monk
             lab.move_leadership(database, "fake-control-plane")
         lab.sleep(10)
         lab.move_leadership = lambda database, node: None
+        lab.choose_leader = None
 
     substitute_kind(monkeypatch, prepare=pin_other_leaders)
     result = rehearse("add", "kube-ovn-control-plane4", "--at", f"1:before:crash@{FIRST_NODE}")
@@ -281,3 +282,21 @@ def test_rehearse_warns_if_lab_runs_unexamined_release(monkeypatch) -> None:
     result = rehearse(*REMOVE, "--no-faults", "--kube-ovn", "v1.16.40")
     assert result.stdout.splitlines()[-2] == "warning: ovnswap has not been checked against Kube-OVN v1.16.40"
     assert result.exit_code == ExitCode.OK
+
+
+@pytest.mark.parametrize(("arguments", "variable"), [(["--kube-ovn", "v1.15.20"], ""), ([], "v1.15.20")])
+def test_rehearse_stops_if_requested_release_is_unavailable(machine, cluster, monkeypatch, arguments, variable) -> None:
+    machine.write("offline")
+    monkeypatch.setenv("LAB_RELEASE", variable)
+    assert "v1.15.20" in str(error_of(rehearse(*REMOVE, "--no-faults", *arguments), BadInput))
+    assert cluster.events == []
+
+
+@pytest.mark.slow
+def test_offline_rehearsal_and_its_replay_report_emulated_release(machine: Machine, monkeypatch) -> None:
+    machine.write("offline")
+    substitute_kind(monkeypatch)
+    (case,) = read_cases(rehearse(*REMOVE, "--no-faults", "-o", "json"))
+    result = ovnswap(*case["replay"].split()[1:])
+    assert result.exit_code == ExitCode.OK, result.output
+    assert "emulated Kube-OVN v1." in result.stdout

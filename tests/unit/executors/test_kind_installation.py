@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import json
 import os
 import shutil
@@ -56,6 +57,9 @@ def test_installer_falls_back_to_lab_manifests_and_names_missing_requirement(
     [
         {"LAB_INSTALL": "kube-ovn"},
         {"LAB_CHART": "v2"},
+        {"LAB_RELEASE": "v1.15.20"},
+        {"LAB_RELEASE": "v1.15.20", "LAB_NAMESPACE": "network"},
+        {"LAB_CHARTS": "file:///no/such/mirror"},
         {"LAB_CHART": "/no/such/chart"},
         {"LAB_INSTALL": "lab", "LAB_CHART": "v2"},
     ],
@@ -67,6 +71,14 @@ def test_installer_fails_if_explicitly_requested_chart_is_unavailable(machine: M
         monkeypatch.setenv(variable, value)
     with pytest.raises(BadInput):
         installation.choose_installation()
+
+
+@pytest.mark.parametrize(("variable", "value"), [("LAB_INSTALL", "lab"), ("LAB_SCRIPTS", "dist/images")])
+def test_installer_accepts_release_for_requested_offline_image(machine: Machine, monkeypatch, variable, value) -> None:
+    monkeypatch.setenv("LAB_RELEASE", "v1.15.20")
+    assert installation.choose_installation().version == "v1.15.20"
+    monkeypatch.setenv(variable, value)
+    assert installation.choose_installation().install == "lab"
 
 
 @pytest.mark.parametrize(("variable", "value"), [("LAB_IMAGE", "missing"), ("LAB_VALUES", "/no/such/file")])
@@ -209,6 +221,42 @@ def test_session_fails_without_cluster_if_requested_chart_is_unavailable(pyteste
     assert result.stdout.str().count("failed to get chart") == 1
     assert cluster.events == []
     assert pytester.runpytest_inprocess("--ovn-install=lab", "--ovn-chart=v2").ret == pytest.ExitCode.USAGE_ERROR
+
+
+@pytest.mark.parametrize(("install", "expected"), [("lab", "emulated Kube-OVN"), ("kube-ovn", "Kube-OVN")])
+def test_session_summary_says_if_release_was_emulated(pytester, machine, cluster, install, expected) -> None:
+    importlib.import_module("harness.scenario")  # pytester unloads the modules that a run imports first.
+    pytester.makepyfile(
+        """
+        from harness import scenario
+        def test_idle(ovn):
+            with scenario.observe(ovn()):
+                pass
+        """
+    )
+    pytester.runpytest_inprocess(f"--ovn-install={install}").stdout.fnmatch_lines([f"tested: {expected} v1.*"])
+
+
+@pytest.mark.parametrize(
+    ("version", "arguments", "is_accepted"),
+    [
+        ("v0.20.0", ["--ovn-chart-version=v1.14.0"], False),
+        ("v0.9.0", ["--ovn-chart-version=v1.13.15"], False),
+        ("v0.21.0", ["--ovn-chart-version=v1.14.0"], True),
+        ("v0.20.0", ["--ovn-chart-version=v1.13.15"], True),
+        ("v0.20.0", ["--ovn-chart-version=v1.14.0", "--kind-image=newer"], True),
+        ("v0.20.0", ["--ovn-install=lab"], True),
+        ("unknown", [], True),
+    ],
+)
+def test_session_checks_kind_version_before_creating_cluster(
+    pytester, machine: Machine, cluster: FakeCluster, version, arguments, is_accepted
+) -> None:
+    machine.write("kind-version", f"kind {version} go1.20.4 linux/amd64\n")
+    output = pytester.runpytest_inprocess(*arguments, "-k", "test_small").stdout.str()
+    assert cluster.events == (["create", "delete"] if is_accepted else [])
+    assert (f"kind {version} is too old" not in output) == is_accepted
+    assert ("cannot read the version" in output) == (version == "unknown")
 
 
 def test_session_uses_kind_bin(pytester: pytest.Pytester, machine: Machine, cluster: FakeCluster) -> None:
