@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 
+from harness.cluster import DATABASES
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
 if TYPE_CHECKING:
@@ -419,8 +420,8 @@ class InitialFaults(Protocol):
     def retry_write(self, node: str) -> None:
         """Leave an overwritten insert and its retry in the nb file of ``node``."""
 
-    def choose_leader(self, node: str) -> None:
-        """Make the member ``node`` the leader of both databases, or let a spare win its first nb election."""
+    def choose_leader(self, node: str, databases: tuple[Database, ...] = DATABASES) -> None:
+        """Make the member ``node`` the leader of ``databases``, or let a spare win its first nb election."""
 
 
 class LabResources(Protocol):

@@ -25,7 +25,7 @@ Do not change these versions. Plans, seeds and fault injection points that speci
 """
 
 TODAY = Versions(kubernetes=(1, 36), kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
-"""The versions of a new installation in December 2026, used by ``lab``, ``gate`` and ``rehearse``."""
+"""The newest examined releases, which ``lab``, ``gate`` and ``rehearse`` use by default. Upstream has newer ones."""
 
 
 CHART_V2_VERSION_COMPATIBILITY = "25.03"
@@ -91,6 +91,8 @@ class ClusterSpec:
         sizes: The sizes that determine how long servers and ovn-northd are busy (``sim`` only). With None, no operation
           takes any time. See :mod:`harness.cluster.costs`.
         deferred_lists: Each DaemonSet whose OVN_DB_IPS is outdated at the start, with the nodes that it lists.
+        leaders: The members that lead nb and sb, in this order, when a rehearsal starts. By default, the first member
+          leads both.
     """
 
     members: int = 3
@@ -116,6 +118,7 @@ class ClusterSpec:
     version_compatibility: str = ""
     sizes: DatabaseSizes | None = None
     deferred_lists: tuple[tuple[str, tuple[str, ...]], ...] = field(default=(), repr=False)
+    leaders: tuple[str, ...] = field(default=(), repr=False)
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:

@@ -270,7 +270,7 @@ def explain_foreign_pause(summary: RunSummary) -> str:
 def _idle_spec(case: Case, context: FaultContext) -> ClusterSpec:
     """Return the healthy cluster on which the control runs for ``case`` inject the fault."""
     members = comparable_size(case, context)
-    return replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
+    return replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=(), leaders=())
 
 
 def _plan_steps(case: Case) -> tuple[Step, ...]:

@@ -13,6 +13,7 @@ from harness.executor import LabExecutor, NodeCommands, WaitTimeout
 from harness.executors._setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
+from harness.rehearsal._leaders import place_leaders
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape
@@ -45,7 +46,10 @@ def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabE
 
 
 def apply_initial_faults(lab: LabExecutor, spec: ClusterSpec) -> None:
-    """Apply the node failures and initial faults that ``spec`` defines."""
+    """Apply the leaders, the node failures and the initial faults that ``spec`` defines."""
+    if spec.leaders:
+        place_leaders(lab, dict(zip(DATABASES, spec.leaders, strict=True)))
+        _await_leader_labels(lab)
     for daemonset, nodes in spec.deferred_lists:
         _set_outdated_list(lab, daemonset, nodes)
     if spec.down:

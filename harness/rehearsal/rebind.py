@@ -69,7 +69,7 @@ def translate_to_backend(case: Case, backend: str) -> Case:
     plan = case.wanted.given or case.wanted.saved
     if plan is None or backend == "sim":
         return case
-    healthy_case = replace(case, moved=False, spec=replace(case.spec, down=()))
+    healthy_case = replace(case, moved=False, spec=replace(case.spec, down=(), leaders=()))
     with closing(open_lab(healthy_case)) as simulated, closing(open_lab(healthy_case, backend)) as real:
         simulated_view, real_view = simulated.view(), real.view()
     addresses = {

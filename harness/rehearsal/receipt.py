@@ -204,6 +204,7 @@ def lab_data(spec: ClusterSpec) -> dict[str, Any]:
         "down": list(spec.down),
         **({"deleted": list(spec.deleted)} if spec.deleted else {}),
         **({"begin": [f"{fault}@{node}" for fault, node in spec.begin]} if spec.begin else {}),
+        **({"leaders": list(spec.leaders)} if spec.leaders else {}),
         **({"versionCompatibility": spec.version_compatibility} if spec.version_compatibility else {}),
         **({"sizesMiB": spec.sizes._asdict()} if spec.sizes is not None else {}),
         "electionTimerMs": spec.election_timer_ms,

@@ -118,6 +118,7 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += [option, release]
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
     line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.hits else []
+    line += ["--leaders", ",".join(spec.leaders)] if spec.leaders else []
     line += ["--other-leader"] if case.moved else []
     if backend != "sim":
         line += ["--backend", backend]

@@ -104,7 +104,7 @@ def _generate_pair_controls(run: RunSummary) -> Iterator[Case]:
     if not hits:
         return
     members = min(comparable_size(case, context) for _, context in injected)
-    spec = replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=())
+    spec = replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=(), leaders=())
     targets = dict.fromkeys(hit.node for hit in hits if hit.node)
     nodes = {target: spec.node_names()[index % members] for index, target in enumerate(targets)}
     faults = tuple(PlannedFault(1, Position.BEFORE, hit.trouble, nodes.get(hit.node, "")) for hit in hits)

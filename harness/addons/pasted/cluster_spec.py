@@ -84,6 +84,8 @@ class LabFromFiles:
     """The time at which the newest cluster file was collected, or None if no file records it."""
     sizes: DatabaseSizes | None = None
     """The database sizes. They are not in ``spec``, because the gate's time limits assume small databases."""
+    leaders: tuple[str, ...] = ()
+    """The leaders of nb and sb, if both are known. They are not in ``spec``, because the gate varies the leaders."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +192,9 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
     spec = with_installation(spec, view) if view is not None else spec
-    return LabFromFiles(spec, tuple(assumptions), collected_at, _database_sizes(databases, view))
+    return LabFromFiles(
+        spec, tuple(assumptions), collected_at, _database_sizes(databases, view), _find_leaders(view, spec)
+    )
 
 
 # Reading the input files.
@@ -264,6 +268,20 @@ def _database_sizes(databases: Sequence[FileSummary], view: ClusterView | None) 
     files = [summary.file for summary in databases]
     nb, sb = (max(file.path.stat().st_size for file in files if file.database is db) for db in DATABASES)
     return significant_sizes(nb, sb)
+
+
+def _find_leaders(view: ClusterView | None, spec: ClusterSpec) -> tuple[str, ...]:
+    """Return the lab's members that lead nb and sb in ``view``, or nothing unless both databases have such a leader."""
+    if view is None:
+        return ()
+    members = {address: name for name, address in spec.nodes[: spec.members] if name not in spec.down}
+    leaders = []
+    for database in DATABASES:
+        leader = view.leader(database)
+        if leader is None or host_of(leader[1].address) not in members:
+            return ()
+        leaders.append(members[host_of(leader[1].address)])
+    return tuple(leaders)
 
 
 def _member_addresses(

@@ -24,9 +24,10 @@ from harness.cli.inputs._default_releases import (
     with_recorded_releases,
     with_replayed_ovs,
 )
+from harness.cli.inputs._initial_leaders import select_leaders
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
-from harness.cli.inputs.lab_spec import build_lab_from_source, build_lab_spec
+from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
@@ -166,6 +167,11 @@ _options = combine_options(
             "another_leads",
             is_flag=True,
             help="For a single run: start with nb and sb leaders that are not the first node in NODE_IPS.",
+        ),
+        click.option(
+            "--leaders",
+            metavar="NB,SB",
+            help="Start with these members as the leaders of nb and sb. Default: the leaders in the cluster file.",
         ),
         max_stall_option,
         click.option(
@@ -311,11 +317,17 @@ def _rehearse(
             context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
         )
     assert change is not None, "the request comes from the command line or from the runbook"
+    spec = select_leaders(context, spec, lab.leaders)
     planned_faults = _resolve_role_aliases(planned, spec)
     case = Case(
-        change, spec, (), source.options.seed, pace=options.pace, moved=options.another_leads, core=options.core
+        change,
+        spec,
+        seed=source.options.seed,
+        pace=options.pace,
+        moved=options.another_leads,
+        core=options.core,
+        max_stall=options.max_stall,
     )
-    case = replace(case, max_stall=options.max_stall)
     if runbook is not None:
         from harness.cli import _export_rehearsal
 
@@ -396,7 +408,7 @@ def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -
 def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
     """Return the lab to rehearse in, and select its default Kubernetes, Kube-OVN and OVS releases.
 
-    The default is normally the current releases. A saved ``plan`` uses the releases recorded in it, if any.
+    The default is the newest examined releases. A saved ``plan`` uses the releases recorded in it, if any.
 
     Some input may come from an earlier ovnswap version and must reproduce the same run, so it keeps the original
     default releases. This applies to a saved plan without recorded releases, an exported plan (the file content
@@ -459,7 +471,9 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
         from harness.cli.inputs.scripts import choose_script
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     budget = parse_duration(options.time_budget) if options.time_budget else None
-    script, case = choose_script(context, Path(file), build_lab_spec(context, source), verb or "", node)
+    lab = build_lab_from_source(context, source)
+    script, case = choose_script(context, Path(file), lab.spec, verb or "", node)
+    case = replace(case, spec=select_leaders(context, case.spec, lab.leaders))
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
     case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.another_leads, hits=planned_faults)
     case = replace(case, max_stall=options.max_stall)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.cluster import DATABASES, Database, health
+from harness.cluster import Database, health
 from harness.executor import LabExecutor
 from harness.executors._setup_transfers import setup_transfers
 from harness.executors.sim.container_runtime import SimulatedRuntime
@@ -10,8 +10,8 @@ from harness.executors.sim.container_runtime import SimulatedRuntime
 _TIMEOUT = 300.0
 
 
-def choose_leader(lab: LabExecutor, machines: SimulatedRuntime, node: str) -> None:
-    """Make the member ``node`` the leader of both databases, or let a spare win its first nb election."""
+def choose_leader(lab: LabExecutor, machines: SimulatedRuntime, node: str, databases: tuple[Database, ...]) -> None:
+    """Make the member ``node`` the leader of ``databases``, or let a spare win its first nb election."""
     if node not in (member.name for member in lab.view().labelled()):
         world = machines.world
         world.next_nb_leader = machines.require_machine(node)
@@ -21,7 +21,7 @@ def choose_leader(lab: LabExecutor, machines: SimulatedRuntime, node: str) -> No
 
     def is_leader() -> bool:
         with setup_transfers():
-            results = [transfer_leadership_to(machines, database, node) for database in DATABASES]
+            results = [transfer_leadership_to(machines, database, node) for database in databases]
         return all(results) and not health.all_problems(lab.view())
 
     lab.wait(is_leader, _TIMEOUT, f"{node} to become the leader")

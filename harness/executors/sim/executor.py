@@ -335,9 +335,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         assert isinstance(self._client, SimulatedClient), "the simulator must use the simulated client"
         run_retried_write(self, self.machines, self._client, node)
 
-    def choose_leader(self, node: str) -> None:
-        """Make the member ``node`` the leader of both databases, or let a spare win its first nb election."""
-        choose_leader(self, self.machines, node)
+    def choose_leader(self, node: str, databases: tuple[Database, ...] = DATABASES) -> None:
+        """Make the member ``node`` the leader of ``databases``, or let a spare win its first nb election."""
+        choose_leader(self, self.machines, node, databases)
 
     def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
         message_trace.trace_messages(self.machines.world.network, self.now, listen)

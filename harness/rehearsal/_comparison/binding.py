@@ -59,6 +59,7 @@ def bind_case(case: Case, view: ClusterView) -> Case:
     spec = replace(
         _describe_lab(view, case.spec),
         down=tuple(map(rename, case.spec.down)),
+        leaders=tuple(map(rename, case.spec.leaders)),
         begin=tuple((fault, rename(node)) for fault, node in case.spec.begin),
     )
     faults = tuple(replace(fault, node=rename(fault.node)) for fault in case.hits)

@@ -8,18 +8,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, nullcontext
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
+from harness.cluster import CENTRAL, ClusterView, rollout_order
 from harness.cluster.faults import Fault
 from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
-from harness.executors._setup_transfers import transfer_for_setup
 from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal._comparison import binding
 from harness.rehearsal._comparison.agreement import Aspect, find_disagreements, have_same_steps
+from harness.rehearsal._leaders import find_leaders, place_leaders
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.lab_setup import MAX_HANDOVERS, SETTLE_TIMEOUT, apply_initial_faults, open_lab
+from harness.rehearsal.lab_setup import apply_initial_faults, open_lab
 from harness.rehearsal.single_run import RehearsalRun, RunSummary, Verdict
 from harness.runner.recorder import RunRecorder
 
@@ -137,9 +137,9 @@ def _compare(
     predicted = predict(binding.renumber_faults(case, steps, simulated_steps), controls).summary
 
     with closing(open_lab(replace(case, spec=replace(case.spec, down=(), begin=())))) as healthy_copy:
-        has_same_leaders = _align_leaders(lab, _find_leaders(healthy_copy.view()))
+        has_same_leaders = place_leaders(lab, find_leaders(healthy_copy.view()))
         _align_restart_order(lab, healthy_copy.view())
-    apply_initial_faults(lab, case.spec)
+    apply_initial_faults(lab, replace(case.spec, leaders=()))
     real_steps = build_plan(case.wanted, lab.view(), lab.files).steps
     real_case = binding.renumber_faults(case, steps, real_steps)
     with listener.record_run() as recorder:
@@ -172,24 +172,3 @@ def _align_restart_order(lab: LabExecutor, simulated: ClusterView) -> None:
     for cost, pod in enumerate(pods, 1):
         if (real_pod := view.central_pod(pod.node or "")) is not None:
             lab.annotate_pod(real_pod.name, rollout_order.DELETION_COST, str(cost))
-
-
-def _find_leaders(view: ClusterView) -> dict[Database, str]:
-    return {database: pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
-
-
-def _align_leaders(lab: LabExecutor, desired: Mapping[Database, str]) -> bool:
-    """Transfer leadership until the ``desired`` nodes lead, and return whether they do.
-
-    This can fail, because OVSDB chooses the new leader.
-    """
-    for _ in range(MAX_HANDOVERS):
-        current = _find_leaders(lab.view())
-        if current == desired:
-            return True
-        for database, leader in current.items():
-            if leader != desired.get(database):
-                transfer_for_setup(lab, database, leader)
-        lab.sleep(lab.timing.poll)
-        lab.wait(lambda: not health.all_problems(lab.view()), SETTLE_TIMEOUT, "leadership to move")
-    return _find_leaders(lab.view()) == desired
