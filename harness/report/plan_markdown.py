@@ -84,7 +84,8 @@ def _format_note(note: str) -> str:
 def _safety_section(plan: Plan) -> list[str]:
     """Return the section that explains the checks among the commands, and lists the rules that they do not enforce."""
     usage = (
-        "Run one code block at a time. Stop if a command prints `STOP:`, or if a wait exceeds the step's time limit."
+        "Run one code block at a time, all in the same shell. "
+        "Stop if a command prints `STOP:`, or if a wait exceeds the step's time limit."
     )
     out = ["### Safety rules", "", usage, ""]
     if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
