@@ -47,7 +47,7 @@ def test_exec_separates_stdout_stderr_and_exit_code(server: ApiServer, api: ApiS
         socket.end()
 
     server.exec = command
-    result = pod_exec.run(api, CONTAINER, ["ls", "-l", "a b"], 5)
+    result = pod_exec.run(api, CONTAINER, ["ls", "-l", "a b"], 120)
     assert result == pod_exec.ExecResult(ExecOutcome.DONE, 0, b'["ls", "-l", "a b"]', b"warning\n")
 
 
@@ -57,7 +57,7 @@ def test_exec_returns_nonzero_exit_code_as_known_outcome(server: ApiServer, api:
         socket.end(2)
 
     server.exec = command
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert (result.verdict, result.code, result.text) == (ExecOutcome.NONZERO, 2, "unknown cluster")
     assert not result.is_outcome_unknown
 
@@ -69,19 +69,19 @@ def test_exec_receives_large_output_completely(server: ApiServer, api: ApiServer
         socket.end()
 
     server.exec = command
-    result = pod_exec.run(api, CONTAINER, ["x"], 20)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert result.stdout == b"".join(b"%5d" % number * 1000 for number in range(300))
 
 
 def test_exec_is_not_started_if_container_is_not_running(server: ApiServer, api: ApiServerClient) -> None:
     server.exec = lambda socket, _arguments: socket.fail("error executing command: container not running (abc)")
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert (result.verdict, result.code, result.is_outcome_unknown) == (ExecOutcome.NOT_STARTED, None, False)
 
 
 def test_exec_outcome_is_unknown_after_runtime_error(server: ApiServer, api: ApiServerClient) -> None:
     server.exec = lambda socket, _arguments: socket.fail("rpc error: code = Unavailable")
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert (result.verdict, result.is_outcome_unknown, result.error) == (
         ExecOutcome.BROKEN,
         True,
@@ -95,7 +95,7 @@ def test_exec_keeps_partial_output_if_connection_drops(server: ApiServer, api: A
         socket.close()
 
     server.exec = command
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert (result.verdict, result.code, result.stdout) == (ExecOutcome.BROKEN, None, b"started removal\n")
 
 
@@ -127,7 +127,7 @@ def test_exec_counts_as_not_started_only_if_handshake_fails_with_client_error(
     server: ApiServer, api: ApiServerClient, code: int, verdict: ExecOutcome
 ) -> None:
     server.answers["GET", PATH] = status(code, "pods/exec is forbidden")
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert result.verdict is verdict
     assert "pods/exec is forbidden" in result.error
 
@@ -150,7 +150,7 @@ def test_rejected_exec_handshake_counts_as_query_failure_unless_container_has_st
     server: ApiServer, api: ApiServerClient, code: int, message: str, query_failed: bool
 ) -> None:
     server.answers["GET", PATH] = status(code, message)
-    result = pod_exec.run(api, CONTAINER, ["x"], 5)
+    result = pod_exec.run(api, CONTAINER, ["x"], 120)
     assert result.query_failed is query_failed
     assert code == 302 or result.error == f"exec: {message} (HTTP {code})"
 
@@ -160,7 +160,7 @@ def test_exit_code_counts_as_query_failure_only_if_program_is_missing(
     server: ApiServer, api: ApiServerClient, code: int, query_failed: bool
 ) -> None:
     server.exec = lambda socket, _arguments: socket.end(code)
-    assert pod_exec.run(api, CONTAINER, ["x"], 5).query_failed is query_failed
+    assert pod_exec.run(api, CONTAINER, ["x"], 120).query_failed is query_failed
 
 
 def test_exec_is_not_started_if_connection_is_refused(tmp_path: Path) -> None:

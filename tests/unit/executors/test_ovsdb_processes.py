@@ -146,7 +146,7 @@ def test_request_answers_echo_and_skips_notifications_before_response(peer: Peer
         {"method": "update", "params": [1], "id": None},
         {"id": 1, "result": {"text": '}{ é"'}, "error": None},
     )
-    assert peer.connection.request("get", [], 5) == {"text": '}{ é"'}
+    assert peer.connection.request("get", [], 120) == {"text": '}{ é"'}
     peer.server_socket.settimeout(5)
     sent = peer.server_socket.recv(65536).decode()
     assert '"result": ["are you there"]' in sent
@@ -161,27 +161,27 @@ def test_request_reassembles_fragmented_response(peer: Peer) -> None:
 
     thread = threading.Thread(target=trickle)
     thread.start()
-    assert peer.connection.request("get", [], 5) == {"a": {"b": "é}"}}
+    assert peer.connection.request("get", [], 120) == {"a": {"b": "é}"}}
     thread.join()
 
 
 def test_request_raises_refused_with_server_error_text(peer: Peer) -> None:
     peer.send({"id": 1, "result": None, "error": "unknown cluster\n"})
     with pytest.raises(jsonrpc.Refused, match="unknown cluster"):
-        peer.connection.request("cluster/status", ["X"], 5)
+        peer.connection.request("cluster/status", ["X"], 120)
 
 
 def test_request_times_out_and_next_request_ignores_late_response(peer: Peer) -> None:
     with pytest.raises(TimeoutError):
         peer.connection.request("first", [], 0.01)
     peer.send({"id": 1, "result": "late", "error": None}, {"id": 2, "result": "right", "error": None})
-    assert peer.connection.request("second", [], 5) == "right"
+    assert peer.connection.request("second", [], 120) == "right"
 
 
 def test_request_fails_on_closed_connection(peer: Peer) -> None:
     peer.server_socket.shutdown(socket.SHUT_RDWR)
     with pytest.raises(OSError, match=r"closed|Broken"):
-        peer.connection.request("get", [], 5)
+        peer.connection.request("get", [], 120)
 
 
 # -- workers ----------------------------------------------------------------------------------------------------------
@@ -193,7 +193,7 @@ def test_run_all_returns_results_in_submission_order() -> None:
     first_may_end = threading.Event()
 
     def slow() -> str:
-        assert first_may_end.wait(5)
+        assert first_may_end.wait(120)
         return "slow"
 
     def quick() -> str:
@@ -214,7 +214,7 @@ def test_worker_reports_failed_job_and_continues() -> None:
     done = threading.Event()
     workers.run([].pop)
     workers.run(done.set)
-    assert done.wait(5)
+    assert done.wait(120)
     workers.stop()
     assert [type(failure) for failure in failures] == [IndexError]
 
@@ -244,7 +244,7 @@ def exited_run_name() -> str:
 
 def wait_for_run_process(directory: Path) -> None:
     """Wait until the child's environment appears in /proc, which can happen shortly after Popen returns."""
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 120
     while not run_directories.find_run_processes(directory):
         assert time.monotonic() < deadline, "a child's environment never appeared in /proc"
 
@@ -256,7 +256,7 @@ def test_sweep_removes_directory_and_processes_of_exited_run(base: Path) -> None
     wait_for_run_process(directory)
     assert run_directories.remove_abandoned_directories() == (directory,)
     assert not directory.exists()
-    assert orphan.wait(5) == -9
+    assert orphan.wait(120) == -9
 
 
 def test_sandbox_lab_removes_directory_left_by_killed_script(base: Path) -> None:

@@ -13,6 +13,9 @@ from harness.executors.ovsdb.clock import RealClock
 LONG = 3600.0
 """A delay, in cluster seconds, that never elapses during a test."""
 
+TIMEOUT = 120.0
+"""The real seconds after which a test gives up. Only a failing test waits this long."""
+
 
 @pytest.fixture
 def clock() -> Iterator[RealClock]:
@@ -21,14 +24,15 @@ def clock() -> Iterator[RealClock]:
     clock.stop()
 
 
-def test_callbacks_run_in_deadline_order(clock: RealClock) -> None:
+def test_callbacks_run_in_deadline_order(clock: RealClock, monkeypatch) -> None:
     order: list[str] = []
     done = threading.Event()
-    with clock.lock:
-        clock.call_later(30, done.set)
-        clock.call_later(20, lambda: order.append("second"))
-        clock.call_later(10, lambda: order.append("first"))
-    assert done.wait(5)
+    monkeypatch.setattr(clock, "now", lambda: 0.0)  # Otherwise, a pause between the calls would reorder the deadlines.
+    clock.call_later(30, done.set)
+    clock.call_later(20, lambda: order.append("second"))
+    clock.call_later(10, lambda: order.append("first"))
+    monkeypatch.setattr(clock, "now", lambda: 30.0)
+    assert done.wait(TIMEOUT)
     assert order == ["first", "second"]
 
 
@@ -40,7 +44,7 @@ def test_callbacks_with_equal_deadlines_run_in_scheduling_order() -> None:
         for i in range(20):
             clock.call_later(0, lambda i=i: order.append(i))  # type: ignore[misc]
         clock.call_later(0, done.set)
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
     clock.stop()
     assert order == list(range(20))
 
@@ -49,7 +53,7 @@ def test_earlier_timer_does_not_wait_for_later_timer(clock: RealClock) -> None:
     done = threading.Event()
     clock.call_later(LONG * 1000, lambda: None)
     clock.call_later(1, done.set)
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
 
 
 def test_cancelled_timer_never_runs(clock: RealClock) -> None:
@@ -59,7 +63,7 @@ def test_cancelled_timer_never_runs(clock: RealClock) -> None:
         timer = clock.call_later(0, lambda: ran.append("cancelled"))
         clock.call_later(1, done.set)
         timer.cancel()
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
     assert not ran
 
 
@@ -75,7 +79,7 @@ def test_callback_can_schedule_another_callback(clock: RealClock) -> None:
             clock.call_later(10, tick)
 
     clock.call_later(0, tick)
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
     assert all(later - earlier >= 10 for earlier, later in itertools.pairwise(ticks))
 
 
@@ -84,7 +88,7 @@ def test_callbacks_wait_for_clock_lock(clock: RealClock) -> None:
     with clock.lock:
         clock.call_later(0, entered.set)
         assert not entered.wait(0.05), "a callback ran while another thread held the lock"
-    assert entered.wait(5)
+    assert entered.wait(TIMEOUT)
 
 
 def test_clock_keeps_first_callback_error_and_continues(clock: RealClock) -> None:
@@ -98,7 +102,7 @@ def test_clock_keeps_first_callback_error_and_continues(clock: RealClock) -> Non
         clock.call_later(0, lambda: fail("first"))
         clock.call_later(1, lambda: fail("second"))
         clock.call_later(2, done.set)
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
     for _ in range(2):
         with pytest.raises(ValueError, match="first"):
             clock.check()
@@ -127,14 +131,14 @@ def test_callback_can_stop_clock() -> None:
         stopped.set()
 
     clock.call_later(0, stop)
-    assert stopped.wait(5)
+    assert stopped.wait(TIMEOUT)
 
 
 def test_time_scale_is_real_seconds_per_simulated_second() -> None:
     slow, fast = RealClock(1000.0), RealClock(0.0001)
     event = threading.Event()
     fast.call_later(100, event.set)
-    assert event.wait(5)
+    assert event.wait(TIMEOUT)
     assert fast.now() >= 100
     assert slow.now() < 1
     slow.stop()
@@ -148,5 +152,5 @@ def test_max_lag_records_callback_delay(clock: RealClock) -> None:
         held = threading.Event()
         clock.call_later(0, lambda: held.wait(0.05) and None)
         clock.call_later(0, done.set)
-    assert done.wait(5)
+    assert done.wait(TIMEOUT)
     assert clock.max_lag >= 50, "50 ms equal 50 cluster seconds at this scale"

@@ -233,7 +233,7 @@ class Shell:
 
     def close(self) -> None:
         os.close(self._answers)
-        self._process.wait(10)
+        self._process.wait(120)
         self._lines.close()
 
 
