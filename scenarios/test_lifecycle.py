@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytest
 
 from harness import scenario
+from harness._scenario.pod_network import assert_pod_network_works
 from harness.cluster import Database
 from harness.cluster.spec import TODAY
 from harness.executor import LabExecutor
-from harness.executors.kind._pod_network import find_network_problems
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from scenarios import support
@@ -66,13 +66,3 @@ def change_members(executor: LabExecutor, plan: Plan, members: set[str], *, kick
     assert outcome.stall() <= executor.timing.election, "no write should wait longer than one election"
     assert_pod_network_works(executor)
     return outcome
-
-
-def assert_pod_network_works(executor: LabExecutor) -> None:
-    """Assert that a new pod on each node gets an address, and that its node reaches it.
-
-    Only Kube-OVN's chart has a data plane. The simulator and the offline image have nothing to check.
-    """
-    if executor.name == "kind" and scenario.has_data_plane():
-        problems = find_network_problems(executor.view())
-        assert not problems, "\n".join(problems)

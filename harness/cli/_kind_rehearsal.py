@@ -73,7 +73,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, *, keep: bool) -> E
     predictions = _choose_cases(request, options, fault_types, control_planes)
     is_release_requested = _is_release_requested(options)  # The next line sets LAB_RELEASE even without a request.
     with _cluster.set_variables(_select_chart_release(request.case.spec)):
-        chosen = installation._choose(is_release_requested=is_release_requested)
+        chosen = installation.choose_installation(is_release_optional=not is_release_requested)
         print_message(f"on: {BACKEND} (lab with real pods), with {chosen}")
         _announce(predictions)
         settings = _cluster.ClusterSettings(keep=keep, chart_version=chosen.version, protect_cleanup=protect_cleanup)

@@ -434,7 +434,7 @@ def check_targets(saved_plan: Plan, view: ClusterView) -> None:
             raise PlanStale(
                 f"the plan is for {target.node} at {target.address}, which is not in the lab",
                 why="it was created for a different cluster",
-                todo="use --from FILE to model the lab on the collected output of that cluster",
+                todo="pass that cluster's file as the last argument, to model the lab on it",
             )
 
 

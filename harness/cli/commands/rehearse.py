@@ -95,8 +95,8 @@ def rehearse() -> None:
     exit code is 1 if any run fails.
 
     PLAN is a plan saved with `ovnswap plan -o json`, or any runbook that `ovnswap lint` accepts. The commands of an
-    exported plan.sh or plan.md are executed as written. To model the lab on your cluster, pass a cluster file with
-    --from, or use --backend kube. A real cluster is only read, never changed.
+    exported plan.sh or plan.md are executed as written. To model the lab on your cluster, pass a cluster file as
+    the last argument, or use --backend kube. A real cluster is only read, never changed.
 
     With --backend kind, the cases from --at or --runs run on real pods in a temporary cluster. Each result is shown
     next to the simulator's prediction.

@@ -54,19 +54,16 @@ class KindInstallation:
         return f"chart {self.chart} {self.version} with {image} ({self.reason})"
 
 
-def choose_installation() -> KindInstallation:
+def choose_installation(*, is_release_optional: bool = False) -> KindInstallation:
     """Return the installation that the ``LAB_*`` environment variables request.
 
     If they request none, keep the installation of an existing kind cluster. For a new cluster, use the Helm chart if
     this machine can run it, and the offline image otherwise.
 
     Raises :class:`BadInput` if the requested installation is unavailable. It is never silently replaced with the other
-    kind of installation.
+    kind of installation. Set ``is_release_optional`` if LAB_RELEASE is only a default, and not the user's request.
     """
-    return _choose(is_release_requested=bool(os.environ.get("LAB_RELEASE")))
-
-
-def _choose(*, is_release_requested: bool) -> KindInstallation:
+    is_release_requested = bool(os.environ.get("LAB_RELEASE")) and not is_release_optional
     # With LAB_SCRIPTS, the release describes those scripts, which only run in the offline image.
     requires_release = is_release_requested and not os.environ.get("LAB_SCRIPTS")
     if os.environ.get(INSTALL_VARIABLE) or lab_script.uses_chart() or requires_release:

@@ -130,7 +130,7 @@ def test_rehearse_rejects_plan_for_other_cluster_as_stale(plan: str) -> None:
         result = ovnswap("rehearse", plan, *some)
         assert result.exit_code == ExitCode.STALE
         assert mentions(error_of(result, PlanStale).seen, OLD_NODE, "172.18.0.5")
-        assert "--from" in error_message(result)
+        assert "last argument" in error_message(result)
     other = ovnswap("rehearse", plan, *FROM, "--node-ips", "172.18.0.4,172.18.0.5,172.18.0.3")
     assert other.exit_code == ExitCode.STALE
     assert mentions(error_of(other, PlanStale).seen, json.loads(Path(plan).read_text())["digest"])

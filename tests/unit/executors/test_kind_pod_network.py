@@ -1,9 +1,12 @@
 """The check of the pod network on kind, with a fake kubectl."""
 
 import json
+from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pytest
 
+from harness._scenario.pod_network import assert_pod_network_works
 from harness.errors import OvnswapError
 from harness.executors.kind import _pod_network, _pods
 from tests.support.views import healthy
@@ -54,3 +57,14 @@ def test_network_check_names_broken_node_and_deletes_pods(monkeypatch, fault, ex
     monkeypatch.setattr(_pods, "kubectl", kubectl)
     assert [problem.partition(":")[0] for problem in _pod_network.find_network_problems(VIEW)] == expected
     assert not kubectl.pods
+
+
+@pytest.mark.parametrize(
+    ("backend", "install", "is_checked"),
+    [("kind", "kube-ovn", True), ("kind", "lab", False), ("sim", "kube-ovn", False)],
+)
+def test_scenario_fails_for_lost_pings_only_with_chart(monkeypatch, backend, install, is_checked):
+    monkeypatch.setenv("LAB_INSTALL", install)
+    monkeypatch.setattr(_pods, "kubectl", Kubectl(lost=range(6)))
+    with pytest.raises(AssertionError, match=BROKEN_NODE) if is_checked else nullcontext():
+        assert_pod_network_works(SimpleNamespace(name=backend, view=lambda: VIEW))
