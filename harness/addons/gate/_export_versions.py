@@ -8,20 +8,39 @@ from dataclasses import replace
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.formats.exported_plans import relies_on_deletion_cost
 from harness.cluster import Versions
+from harness.cluster.spec import EXAMPLE_VERSIONS
 
 _FIRST_WITH_DELETION_COST = (1, 22)
 
 
-def select_export_profiles(subject: Subject, profiles: Sequence[Versions]) -> tuple[Versions, ...]:
+def list_candidate_profiles(profiles: Sequence[Versions]) -> tuple[Versions, ...]:
+    """Return the profiles from which a runbook may take its Kubernetes release, in order of preference."""
+    is_stated = len({profile.kubernetes for profile in profiles}) == 1
+    if is_stated:
+        return tuple(profiles)
+    # All default releases have deletion costs, but a runbook may have been exported for an older cluster.
+    return (*profiles, EXAMPLE_VERSIONS)
+
+
+def select_export_profiles(
+    subject: Subject, profiles: Sequence[Versions], candidates: Sequence[Versions] = ()
+) -> tuple[Versions, ...]:
     """Return ``profiles`` with Kubernetes releases that order pod deletions as the runbook ``subject`` expects.
 
     A script queries the release when it runs, but a runbook has the commands for the release of its cluster. Each other
-    profile therefore gets the Kubernetes release of the first match. If no profile matches, the user has chosen the
-    release, so the profiles are returned unchanged.
+    profile therefore gets the Kubernetes release of the first match in ``profiles``, or else in ``candidates``. If
+    there is none, the user has chosen the release, so the profiles keep it. The result has no duplicates.
     """
     sets_cost = relies_on_deletion_cost(subject.data) if subject.runs_export else None
-    matching = [profile for profile in profiles if (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost]
-    if not matching:
-        return tuple(profiles)
-    kubernetes = matching[0].kubernetes
-    return tuple(profile if profile in matching else replace(profile, kubernetes=kubernetes) for profile in profiles)
+
+    def matches(profile: Versions) -> bool:
+        return (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost
+
+    first_match = next(filter(matches, (*profiles, *candidates)), None)
+    selected = []
+    for profile in profiles:
+        if first_match is None or matches(profile):
+            selected.append(profile)
+        else:
+            selected.append(replace(profile, kubernetes=first_match.kubernetes))
+    return tuple(dict.fromkeys(selected))

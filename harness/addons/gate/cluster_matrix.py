@@ -38,13 +38,16 @@ releases cover four ways of handling database files:
 """
 CURRENT_PROFILES = (
     TODAY,
-    replace(EXAMPLE_VERSIONS, ovs=ovs_patch_release(EXAMPLE_VERSIONS.kube_ovn)),
-    *VERSION_PROFILES[2:],
+    Versions(kubernetes=(1, 29), kube_ovn="v1.13.15", ovs=ovs_patch_release("v1.13.15")),
+    Versions(kubernetes=(1, 34), kube_ovn="master", ovs="newest"),
+    Versions(kubernetes=(1, 29), kube_ovn="v1.15.9", ovs=ovs_patch_release("v1.15.9")),
+    Versions(kubernetes=(1, 32), kube_ovn="v1.15.24", ovs=ovs_patch_release("v1.15.24")),
 )
 """The default versions of ``ovnswap gate``. The first decides the verdict, and the others can only add warnings.
 
-Each Kube-OVN release is paired with the OVS that it ships. They cover the same differences in Kubernetes and Kube-OVN
-as :data:`VERSION_PROFILES`, but every OVS has pre-vote support.
+Each Kube-OVN release is paired with the OVS that it ships. They cover the same differences in Kube-OVN as
+:data:`VERSION_PROFILES`. The charts require Kubernetes 1.29 since Kube-OVN v1.14. No entry has an older Kubernetes, so
+each pair can be installed, even if the user states another Kube-OVN release.
 """
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"

@@ -21,7 +21,7 @@ from harness.addons.gate._cases.other_releases import OtherReleaseRun
 from harness.addons.gate._cases.schedule import CaseSchedule
 from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate._exemptions import ExemptionCheck, PlanExemptions, find_pair_exemption
-from harness.addons.gate._export_versions import select_export_profiles
+from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._step_locations import add_step_locations, describe_for_python
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
@@ -144,9 +144,10 @@ def _gate_plan(
     subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
 ) -> GateResult:
     started_at = settings.clock()
-    profiles = select_export_profiles(subject, (*settings.profiles, *settings.other_profiles))
-    deciding = tuple(dict.fromkeys(profiles[: len(settings.profiles)]))
-    others = tuple(dict.fromkeys(profile for profile in profiles if profile not in deciding))
+    candidates = list_candidate_profiles((*settings.profiles, *settings.other_profiles))
+    deciding = select_export_profiles(subject, settings.profiles, candidates)
+    others = select_export_profiles(subject, settings.other_profiles, candidates)
+    others = tuple(profile for profile in others if profile not in deciding)
     settings = replace(settings, profiles=deciding, other_profiles=others)
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}

@@ -7,7 +7,7 @@ from itertools import takewhile
 import pytest
 
 from harness.addons.gate._cases.selection import CaseSelection, Shard
-from harness.addons.gate._export_versions import select_export_profiles
+from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.text import format_gate_report, gate_data
@@ -67,10 +67,10 @@ def test_failure_on_other_release_is_warning_that_names_all_its_releases():
     assert result.verdict == PASSED
     assert list_releases(case for case in cases if case.hits) == RELEASES[:1]
     (warning,) = gate_data([result])["subjects"][0]["warnings"]
-    assert mentions(warning, "v1.15.9", "1.20")
+    assert mentions(warning, "v1.15.9", "1.29")
     assert warning in "\n".join(format_gate_report([result], details=False))
     (failed,) = (run for run in gate_data([result])["subjects"][0]["otherReleases"] if run["problem"])
-    assert "--kubernetes 1.20 --kube-ovn v1.15.9" in failed["replay"]
+    assert "--kubernetes 1.29 --kube-ovn v1.15.9" in failed["replay"]
 
 
 def test_run_on_other_release_differs_only_in_releases():
@@ -106,3 +106,15 @@ def test_exported_runbook_gets_every_release_with_matching_kubernetes():
     profiles = select_export_profiles(subject, VERSION_PROFILES)
     assert sorted(profile.kube_ovn for profile in profiles) == sorted(profile.kube_ovn for profile in VERSION_PROFILES)
     assert len({profile.kubernetes >= (1, 22) for profile in profiles}) == 1
+
+
+def test_default_releases_meet_kube_version_of_charts():
+    assert min(profile.kubernetes for profile in CURRENT_PROFILES) >= (1, 29)
+
+
+@pytest.mark.parametrize(("stated", "expected"), [(None, (1, 20)), ((1, 31), (1, 31))])
+def test_runbook_without_deletion_costs_gets_old_kubernetes_unless_stated(stated, expected):
+    (subject,) = subjects_from_file(exported(), "plan.md")
+    profiles = [replace(profile, kubernetes=stated or profile.kubernetes) for profile in CURRENT_PROFILES]
+    (deciding,) = select_export_profiles(subject, profiles[:1], list_candidate_profiles(profiles))
+    assert deciding.kubernetes == expected
