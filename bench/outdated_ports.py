@@ -28,10 +28,10 @@ from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import Versions
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations._backups.port_checks import read_backup_ports, verify_ports
+from harness.operations._backups.port_checks import preview_ports, verify_ports
 from harness.operations._node_stop import StopRequest, check_cluster_stop
-from harness.procedures.steps import RemoveOutdatedPorts
-from harness.procedures.steps._port_client import find_suspects
+from harness.procedures.plan import Plan
+from harness.procedures.steps import RemoveOutdatedPorts, RestoreBackup
 from tests.support.operations.pod_ports import NB, PORTS, SWITCH, RealPodPorts, build_pod, build_port, derive_mac
 
 POD_PADDING = [{"name": f"VARIABLE_{number}", "value": "x" * 40} for number in range(60)]
@@ -107,7 +107,9 @@ def read_peak_mib() -> int:
 
 def run_check(name: str, executor: KubernetesExecutor, backup: Path, worker: str) -> str:
     if name == "preview":
-        return f"{len(find_suspects(executor, read_backup_ports(backup))[0])} suspects"
+        steps = (RestoreBackup(NB, str(backup), digest=""), RemoveOutdatedPorts())
+        plan = Plan("guarded", "restore", old=None, new=None, steps=steps)
+        return preview_ports(plan, executor.view(), executor)[0].seen
     if name == "step":
         return RemoveOutdatedPorts().act(executor, executor.view()).text.splitlines()[0]
     if name == "verify":

@@ -11,19 +11,12 @@ from collections.abc import Sequence
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 
 _RELEASE = re.compile(r"(?<![\d.])1\.\d+\.\d+(?!\.?\d)")
-_VERSION_SETTING = re.compile(r"""--version|set image|["'/]image["']|\b(?:image|tag)[:=]|^\s*(?:export )?\w+ *[:?]?=""")
 
 
 def find_release(text: str) -> str:
     """Return the Kube-OVN release in a version, an image or a chart's file name, or "" if it has none."""
     match = _RELEASE.search(text)
     return f"v{match[0]}" if match else ""
-
-
-def find_requested_releases(text: str) -> set[str]:
-    """Return the releases that a file may install, as opposed to those that it only mentions."""
-    lines = (line for line in text.splitlines() if _VERSION_SETTING.search(line))
-    return {f"v{release}" for line in lines for release in _RELEASE.findall(line)}
 
 
 def describe_chart_change(versions: Sequence[str], current_release: str) -> str:

@@ -65,6 +65,7 @@ from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.player import READING_SECONDS
+from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -92,24 +93,19 @@ def gate_program(
     """
     script = Script(Path(subject.file), subject.arguments, subject.data)
     inferred = infer_program_lab(subject, notify)
-    fault_free: list[StageCase] = []
-    for row, versions in enumerate(islice(cycle(settings.profiles), max(BASELINE_CLUSTERS, len(settings.profiles)))):
-        shape = ClusterVariant(inferred.members, "run as it is", bool(row % 2), versions, base=inferred)
-        spec = replace(inferred, versions=versions)
-        case = Case(SCRIPT_REQUEST, spec, seed=row or None, moved=shape.has_moved_leader, max_stall=subject.max_stall)
-        fault_free.append(StageCase("calm", shape, case))
-    first_case = fault_free[0].case
+    first, *further = _generate_fault_free_cases(subject, inferred, settings.profiles)
+    first_case = first.case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     script = runner.script
     as_is.require_lab_dependencies(subject, runner.first)
-    hazards = list(_generate_hazard_cases(subject, runner.first, fault_free[0]))
-    fault_free[1:1] = hazards
+    hazards = list(_generate_hazard_cases(subject, runner.first, first))
+    fault_free = [first, *hazards, *further]  # The hazards come early, so that a short time budget includes them.
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
     run_baseline = None
     if baseline is not None:
         run_baseline = ProgramBaseline(baseline, first_case, settings.should_stop, way=script.way)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
-    faults = partial(runner.generate_fault_cases, fault_free[:1], difference.changed_steps)
+    faults = partial(runner.generate_fault_cases, [first], difference.changed_steps)
     result = runner.run_stages(
         on_progress,
         other_releases,
@@ -119,7 +115,7 @@ def gate_program(
     if settings.should_stop():
         return result
     if not hazards:
-        result.untested_hazards_reason = explain_untested_hazards(fault_free[0].variant)
+        result.untested_hazards_reason = explain_untested_hazards(first.variant)
     if baseline is not None and run_baseline is not None:
         runner.compare_with(baseline, run_baseline, result, difference)
         result.has_changed_addresses = run_baseline.has_other_addresses(first_case)
@@ -129,6 +125,25 @@ def gate_program(
     result.findings = tuple(dict.fromkeys([*result.rate_findings(lint_findings), *result.findings]))
     runner.add_branch_findings(result, first_case.spec)
     return result
+
+
+def _generate_fault_free_cases(subject: Subject, lab: ClusterSpec, profiles: Sequence[Versions]) -> Iterator[StageCase]:
+    """Yield a case for each profile. Repeat the profiles with other seeds to reach :data:`BASELINE_CLUSTERS`."""
+    for number in range(max(BASELINE_CLUSTERS, len(profiles))):
+        versions = profiles[number % len(profiles)]
+        has_moved_leader = number % 2 == 1
+        seed = None if number == 0 else number
+        variant = ClusterVariant(
+            lab.members, "run as it is", has_moved_leader=has_moved_leader, versions=versions, base=lab
+        )
+        case = Case(
+            SCRIPT_REQUEST,
+            replace(lab, versions=versions),
+            seed=seed,
+            moved=has_moved_leader,
+            max_stall=subject.max_stall,
+        )
+        yield StageCase("calm", variant, case)
 
 
 def _generate_hazard_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:

@@ -121,11 +121,6 @@ def _to_json(value: object) -> bytes:
     return json.dumps(value, sort_keys=True, separators=(",", ":")).encode()
 
 
-def compare_rows(current: DatabaseRows, backup: DatabaseRows) -> RowDifference:
-    """Return the difference between two databases with the same schema. Equal rows are not part of the transaction."""
-    return RowComparison(current, backup).summarize()
-
-
 class RowComparison:
     """The rows that differ between a copy of the running database and a backup with the same schema."""
 

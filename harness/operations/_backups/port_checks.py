@@ -102,11 +102,6 @@ def _describe_backup(path: Path, access: PortAccess) -> Iterator[str]:
         yield f"the backup lacks the port of VIP {clean(vip)}. {VIP_ADVICE} after the restore"
 
 
-def read_backup_ports(path: Path) -> list[SwitchPort]:
-    """Return the ports in a backup of nb."""
-    return _parse_ports(read_rows(path).tables)
-
-
 def _load_rows(tables: _Tables, name: str) -> Iterator[dict[str, Any]]:
     return ({**json.loads(row), "_uuid": ["uuid", uuid]} for uuid, row in tables.get(name, {}).items())
 

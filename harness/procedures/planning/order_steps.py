@@ -10,7 +10,16 @@ from harness.cluster._running_releases import find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
 from harness.procedures.planning._order import from_view
-from harness.procedures.planning._order.model import KICKS, NO_POD, Template, members_of_both, members_of_either
+from harness.procedures.planning._order.model import (
+    KICKS,
+    NO_POD,
+    Template,
+    get_addresses,
+    get_planned_template,
+    has_address,
+    members_of_both,
+    members_of_either,
+)
 from harness.procedures.planning._order.node_sets import NO_NODES, NodeSet, contains, size, without
 from harness.procedures.planning.order_search import (
     CommandKind,
@@ -38,7 +47,7 @@ class ChosenOrder:
     change: OrderSearch
     hosts: tuple[str, ...]
     order: SearchResult
-    node_ips_by_mask: dict[int, tuple[str, ...]]
+    node_ips_by_mask: dict[Template, tuple[str, ...]]
     """The addresses of each existing NODE_IPS value, by its template in the model."""
 
     @property
@@ -78,7 +87,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
 
 def build_initial_state(
     view: ClusterView, after: tuple[str, ...]
-) -> tuple[tuple[str, ...], ModelState, dict[int, tuple[str, ...]]]:
+) -> tuple[tuple[str, ...], ModelState, dict[Template, tuple[str, ...]]]:
     """Return the hosts that are involved in ovn-central, the initial model state, and each NODE_IPS value in use."""
     model = from_view.build_initial_model(view, after)
     return model.hosts, model.state, model.node_ips
@@ -177,7 +186,7 @@ class StepBuilder:
             case CommandKind.HOLD:
                 yield from _build_rollout_control_steps()
             case CommandKind.LIST:
-                self._listed = self._order_node_ips(template=argument)
+                self._listed = self._order_node_ips(Template(argument))
                 yield from build_pause_steps(self._listed)
             case CommandKind.TELL:
                 yield from self._build_write_client_steps(nodes=argument)
@@ -190,12 +199,13 @@ class StepBuilder:
 
     def _order_node_ips(self, template: Template) -> tuple[str, ...]:
         """Return the value of NODE_IPS for ``template``."""
-        if template == self._change.target_members:
+        if template == get_planned_template(self._change.target_members):
             return self._after
         if template in self._chosen.node_ips_by_mask:
             return self._chosen.node_ips_by_mask[template]  # Another order would restart the pods that have this one.
         # The existing members come first, because the first node bootstraps a cluster if it has no file.
-        departing = (host for host in self._to_hosts(template) if host not in self._after)
+        addresses = get_addresses(template, node_count=len(self._hosts))
+        departing = (host for host in self._to_hosts(addresses) if host not in self._after)
         return (*departing, *self._after)
 
     def _build_placement_waits(self, state: ModelState, next_state: ModelState) -> Iterator[Step]:
@@ -251,8 +261,8 @@ class StepBuilder:
             return ()
         listed_with_old = NO_NODES
         for template in state.pods:
-            if contains(template, old):
-                listed_with_old |= template
+            if has_address(template, old):
+                listed_with_old |= get_addresses(template, node_count=len(state.pods))
         remaining_members = members_of_both(state) & self._change.target_members
         unlisted = self._to_hosts(without(remaining_members, listed_with_old))
         if not unlisted:
@@ -264,7 +274,7 @@ class StepBuilder:
         started = self._to_hosts(without(change.find_ready(next_state), change.find_live(state)))
         new_host = started[-1] if started else ""
         # The node is leaving if it gets no new pod that lists it.
-        is_leaving = not new_host and not contains(next_state.pods[node], node)
+        is_leaving = not new_host and not has_address(next_state.pods[node], node)
         pair = self._find_unconnected_pair(state)
         if pair:
             yield steps.KeepTogether(*pair)

@@ -26,7 +26,6 @@ from harness.cluster._ports.rows import (
 from harness.cluster._ports.rules import SuspectPort
 from harness.errors import StepFailed
 from harness.executor import PortAccess, Reply
-from harness.procedures.steps._port_comparison import compare_ports
 from harness.util.quoting import clean
 
 PORTS_PER_READ = 700
@@ -134,9 +133,3 @@ def _decode(reply: Reply) -> tuple[list[Any], str]:
     except (ValueError, TypeError, AttributeError):
         return [], f"invalid response: {clean(reply.text[:200])}"
     return results, ""
-
-
-def find_suspects(access: PortAccess, ports: Sequence[SwitchPort]) -> tuple[list[SuspectPort], str]:
-    """Compare ``ports`` with Kubernetes. Return the suspects, and the reason why the check is incomplete, or ""."""
-    comparison = compare_ports(access, ports)
-    return comparison.suspects, comparison.unchecked

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from harness.cluster._backups.row_difference import TableDifference, compare_rows, read_rows
+from harness.cluster._backups.row_difference import RowComparison, TableDifference, read_rows
 from harness.cluster.backup_file import as_standalone
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
@@ -38,6 +38,10 @@ FULL_ROW = {
     "options": ["map", [["a", "b"]]],
     "pair": ["map", [["a", 1]]],
 }
+
+
+def compare_rows(current, backup):
+    return RowComparison(current, backup).summarize()
 
 
 def write(path, *records):

@@ -20,6 +20,9 @@ from harness.procedures.planning._order.model import (
     compute_cost,
     compute_tolerance,
     count_pods,
+    get_addresses,
+    get_planned_template,
+    has_address,
     members_of_both,
     members_of_either,
 )
@@ -87,7 +90,7 @@ def _find_displaced_member(change: MembershipChange, state: ModelState) -> list[
     """
     has_one_pending_pod = state.replicas - count_pods(state.pods) == 1
     is_pending_pod_outdated = state.made != state.listed
-    are_others_updated = state.listed == change.target_members and not change.find_outdated(state)
+    are_others_updated = state.listed == get_planned_template(change.target_members) and not change.find_outdated(state)
     if not (has_one_pending_pod and is_pending_pod_outdated and are_others_updated):
         return []
     departing = without(members_of_either(state), change.target_members)
@@ -119,7 +122,7 @@ def _schedule_pods(change: MembershipChange, state: ModelState, *, counts_startu
         if count_pods(pods) >= state.replicas:
             break
         pods[node] = state.made
-        if counts_startup and contains(state.made, node):
+        if counts_startup and has_address(state.made, node):
             cost = cost.plus(compute_cost(change, state, seconds=RESTART, down=only(node)))
     joined = _join_servers(change, state._replace(pods=tuple(pods)))
     return Transition(cost.plus(joined.cost), joined.state)
@@ -128,7 +131,8 @@ def _schedule_pods(change: MembershipChange, state: ModelState, *, counts_startu
 def _join_servers(change: MembershipChange, state: ModelState) -> Transition:
     """Add the new nodes whose servers run. A join needs the address of a member, and quorum to commit it."""
     members = members_of_both(state)
-    knows_member = to_set(node for node in change.nodes if state.pods[node] & members)
+    addresses = [get_addresses(template, node_count=len(state.pods)) for template in state.pods]
+    knows_member = to_set(node for node in change.nodes if addresses[node] & members)
     joining = without(knows_member & change.find_live(state) & change.target_members, members)
     if joining == NO_NODES or compute_tolerance(change, state) < 0:
         return Transition(NO_COST, state)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import NamedTuple
+from typing import NamedTuple, NewType
 
 from harness.cluster.health import margin
 from harness.procedures.planning._order.node_sets import (
@@ -27,19 +27,29 @@ JOIN = 2
 COMMAND = 1
 """The duration of any other command."""
 
-Template = int
+Template = NewType("Template", int)
 """A pod template. Pods belong to the same ReplicaSet if their templates are equal.
 
-A template can be used as the :data:`NodeSet` of its NODE_IPS. Templates with the same addresses can still differ, so
-see :func:`number_template`.
+Templates with the same addresses can still differ, so do not compare one with a :data:`NodeSet`. Use the functions
+below. The value is an integer, because :class:`ModelState` is public and the search hashes it often.
 """
-NO_POD: Template = 0
+NO_POD = Template(0)
 
 
 def number_template(addresses: NodeSet, *, variant: int, node_count: int) -> Template:
     """Return the template with ``addresses``. Variant 0 is the one that the plan itself would set."""
     possible_sets: int = 2**node_count
-    return variant * possible_sets + addresses
+    return Template(variant * possible_sets + addresses)
+
+
+def get_planned_template(addresses: NodeSet) -> Template:
+    """Return the template that results if the plan sets NODE_IPS to ``addresses``. This is variant 0."""
+    return Template(addresses)
+
+
+def has_address(template: Template, node: int) -> bool:
+    """Return whether the template's NODE_IPS has the address of ``node``."""
+    return contains(template, node)
 
 
 def get_addresses(template: Template, *, node_count: int) -> NodeSet:
@@ -81,8 +91,8 @@ KICKS = (CommandKind.KICK_NB, CommandKind.KICK_SB)
 class ModelCommand(NamedTuple):
     """A command in the model, with the kind ``verb`` and the argument ``what``.
 
-    The argument is a replica count for SCALE, and a set of nodes for LIST and TELL. For the other commands that take an
-    argument, it is a node.
+    The argument is a replica count for SCALE, a template for LIST, and a set of nodes for TELL. For the other commands
+    that take an argument, it is a node.
     """
 
     verb: CommandKind
@@ -149,13 +159,14 @@ class ModelState(NamedTuple):
     @classmethod
     def from_members(cls, members: NodeSet, nodes: int) -> ModelState:
         """Return the consistent state in which exactly the nodes in ``members`` run ovn-central."""
+        template = get_planned_template(members)
         return cls(
             nb=members,
             sb=members,
-            pods=tuple(members if contains(members, node) else NO_POD for node in range(nodes)),
+            pods=tuple(template if contains(members, node) else NO_POD for node in range(nodes)),
             labels=members,
-            listed=members,
-            made=members,
+            listed=template,
+            made=template,
             replicas=size(members),
             known=members,
         )
@@ -227,7 +238,7 @@ class MembershipChange:
 
     def find_live(self, state: ModelState) -> NodeSet:
         """Return the nodes whose servers run. Kube-OVN's start script exits if NODE_IPS lacks the node's address."""
-        started = to_set(node for node, template in enumerate(state.pods) if contains(template, node))
+        started = to_set(node for node, template in enumerate(state.pods) if has_address(template, node))
         return without(started, self.dead_nodes)
 
     def find_ready(self, state: ModelState) -> NodeSet:
@@ -252,7 +263,8 @@ class MembershipChange:
         started_without_file = without(started, members_of_both(before))
         for template, first_node in self.first_nodes:
             starts_first = contains(started_without_file, first_node) and after.pods[first_node] == template
-            if starts_first and not is_subset(members_of_either(before), template):
+            addresses = get_addresses(template, node_count=len(after.pods))
+            if starts_first and not is_subset(members_of_either(before), addresses):
                 return True
         return False
 

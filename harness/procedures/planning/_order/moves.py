@@ -20,6 +20,7 @@ from harness.procedures.planning._order.model import (
     compute_cost,
     count_pods,
     count_tolerated_failures,
+    get_planned_template,
     members_of_both,
     members_of_either,
 )
@@ -98,7 +99,8 @@ def _is_kick_early(change: MembershipChange, state: ModelState) -> bool:
     if not is_removal or not change.has_deletion_cost:
         return False
     remaining = (node for node in change.nodes if contains(change.target_members, node))
-    return any(state.pods[node] != change.target_members for node in remaining)
+    final_template = get_planned_template(change.target_members)
+    return any(state.pods[node] != final_template for node in remaining)
 
 
 # -- Labels and replicas --
@@ -177,7 +179,7 @@ def _list_address_changes(change: MembershipChange, state: ModelState) -> Iterat
     if (desired & members_of_both(state)) == NO_NODES:
         # NODE_IPS must keep an existing member, because a new node would otherwise bootstrap its own cluster.
         desired |= members_of_both(state)
-    for template in sorted({desired, *change.earlier_node_ips}):
+    for template in sorted({get_planned_template(desired), *change.earlier_node_ips}):
         if template != state.listed:
             command = ModelCommand(CommandKind.LIST, template)
             yield _apply(change, command, before=state, after=state._replace(listed=template))

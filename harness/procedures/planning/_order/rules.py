@@ -17,6 +17,8 @@ from harness.procedures.planning._order.model import (
     ModelStep,
     count_tolerated_failures,
     get_addresses,
+    get_planned_template,
+    has_address,
     members_of_both,
     members_of_either,
 )
@@ -129,7 +131,8 @@ def _can_unlabel(change: MembershipChange, state: ModelState, node: int) -> bool
     if not contains(change.find_ready(state), node):
         return True
     remaining = (other for other in change.nodes if contains(change.target_members, other))
-    return all(state.pods[other] == change.target_members for other in remaining)
+    final_template = get_planned_template(change.target_members)
+    return all(state.pods[other] == final_template for other in remaining)
 
 
 def _can_scale_down(change: MembershipChange, state: ModelState) -> bool:
@@ -152,7 +155,7 @@ def _can_roll(change: MembershipChange, state: ModelState, node: int) -> bool:
     if not _have_new_nodes_joined(change, state):
         return False
     # The new pod of a remaining member would exit if NODE_IPS lacked its address.
-    if contains(change.target_members, node) and not contains(state.listed, node):
+    if contains(change.target_members, node) and not has_address(state.listed, node):
         return False
     return _is_roll_predictable(change, state)
 
