@@ -17,8 +17,8 @@ from ci.searches.state import DIRECTORY, SearchCase, State, append_states, load_
 from ci.searches.summary import CaseResult
 
 MARKER = (
-    "search(name, sample, new, at_least): a random search. `make test-all` runs the first `sample` of its stored "
-    "states. `make nightly` runs all of them, and `new` new ones"
+    "search(name, sample, new, at_least, max_failed): a random search. `make test-all` runs the first `sample` of its "
+    "stored states. `make nightly` runs all of them, and `new` new ones"
 )
 SEEDS_PER_RUN = 100_000
 """The distance between the states of two values of ``--ovn-seed``. It exceeds every search, so they share no state."""
@@ -35,6 +35,8 @@ class Search:
     new: int
     at_least: Mapping[str, float] = field(default_factory=dict)
     """For each label of ``SearchCase.count``, the share of the states that must have it."""
+    max_failed: float = 0.01
+    """The share of the new states that may fail ``SearchCase.expect``. It is rounded up to whole states."""
 
 
 @dataclass(frozen=True)
@@ -142,6 +144,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
             is_stored=case.is_stored,
             planned=parameter.planned,
             at_least=dict(parameter.search.at_least),
+            max_failed=parameter.search.max_failed,
             state=case.state,
             labels=sorted(case.labels),
             is_red=report.failed,

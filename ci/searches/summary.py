@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+import math
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -22,6 +23,7 @@ class CaseResult:
     is_stored: bool
     planned: int
     at_least: dict[str, float]
+    max_failed: float
     state: State
     labels: list[str]
     is_red: bool
@@ -56,14 +58,6 @@ def add_up(results: Iterable[CaseResult]) -> list[Total]:
 def _add_up_group(results: Sequence[CaseResult]) -> Total:
     first = results[0]
     labels = Counter(label for result in results for label in result.labels)
-    unmet_bounds = []
-    # The shares in a part of a search vary too much for a useful bound.
-    if len(results) >= first.planned:
-        unmet_bounds = [
-            f"{labels[label]} of {len(results)} states count as {label}, but at least {share:.0%} must"
-            for label, share in first.at_least.items()
-            if labels[label] < share * len(results)
-        ]
     failures = [
         {key: getattr(result, key) for key in ("is_red", "other_failures", "state", "replay")}
         for result in results
@@ -74,9 +68,23 @@ def _add_up_group(results: Sequence[CaseResult]) -> Total:
         is_stored=first.is_stored,
         states=len(results),
         labels=dict(sorted(labels.items())),
-        unmet_bounds=unmet_bounds,
+        unmet_bounds=list(_describe_unmet_bounds(results, labels)),
         failures=failures,
     )
+
+
+def _describe_unmet_bounds(results: Sequence[CaseResult], labels: Counter[str]) -> Iterator[str]:
+    first, states = results[0], len(results)
+    if states < first.planned:
+        return  # The shares in a part of a search vary too much for a useful bound.
+    for label, share in first.at_least.items():
+        if labels[label] < share * states:
+            cause = f"{labels[label]} of {states} states count as {label}, but at least {share:.0%} must"
+            yield f"the search is vacuous ({cause}) -> fix its generator, or run more states"
+    failed = sum(result.has_failed and not result.is_red for result in results)
+    allowed = math.ceil(first.max_failed * states)
+    if failed > allowed:
+        yield f"too many other failures ({failed} of {states} states, but at most {allowed} may fail) -> replay them"
 
 
 def save(totals: Sequence[Total], directory: Path) -> None:
@@ -94,14 +102,14 @@ def describe(totals: Sequence[Total]) -> list[str]:
     for total in totals:
         title = f"{total.search}, {'stored' if total.is_stored else 'new'} states"
         for bound in total.unmet_bounds:
-            lines.append(f"failed: {title}: the search is vacuous ({bound}) -> fix its generator, or run more states")
+            lines.append(f"failed: {title}: {bound}")
         red = [failure for failure in total.failures if failure["is_red"]]
         others = [failure for failure in total.failures if not failure["is_red"]]
         if red:
             lines.append(f"failed: {title}: {len(red)} of {total.states}")
             lines += [f"    {failure['replay']}" for failure in red]
         if others:
-            lines.append(f"other failures, which do not fail the run: {title}: {len(others)} of {total.states}")
+            lines.append(f"other failures: {title}: {len(others)} of {total.states}")
         for failure in others:
             # The last line of a long description is its conclusion. The report has the whole text.
             description = "; ".join(text.strip().rpartition("\n")[2] for text in failure["other_failures"])

@@ -65,7 +65,7 @@ def compare_with_real_servers(script: Script) -> Difference | None:
 def test_random_script_matches_real_servers(search) -> None:
     script = read_script(search.keep("script", lambda: to_json(generate(search.seed, cuts=os.geteuid() == 0))))
     mismatch = compare_with_real_servers(script)
-    search.expect(mismatch is None, f"the simulator differs from real servers at {mismatch}")
+    assert mismatch is None, f"the simulator differs from real servers at {mismatch}"
 
 
 @pytest.mark.usefixtures("real_ovsdb")

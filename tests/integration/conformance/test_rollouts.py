@@ -26,14 +26,11 @@ def compare_with_real_rollouts(search, older: str, *, count: int, length: int) -
         else:
             scripts = [generate_script(search.seed * count + index, length, plane.version) for index in range(count)]
         histories = plane.run([*CASES, *scripts])
-    fixed, generated = histories[: len(CASES)], histories[len(CASES) :]
+    generated = histories[len(CASES) :]
     # The actions of a new script depend on the controllers, so they are known only after the run.
     search.keep("scripts", lambda: [dump_script(history) for history in generated])
-    differences = [str(found) for history in fixed if (found := find_difference(history, plane.version))]
+    differences = [str(found) for history in histories if (found := find_difference(history, plane.version))]
     assert not differences, "\n\n".join(differences)
-    for history in generated:
-        if found := find_difference(history, plane.version):
-            search.expect(False, f"{found}\nthe model differs in {history.name}, at step {found.index}")
 
 
 @needs_real_kubernetes

@@ -45,3 +45,9 @@ def test_every_search_in_table_is_replayed_and_no_other_test_expects_failure():
     replayed = {name for text in sources.values() for name in re.findall(r'stored_cases\("([\w-]+)"\)', text)}
     assert replayed == {failure.search for failure in load_table()}
     assert not [path for path, text in sources.items() if re.search(r"\.xfail\b", text)]
+
+
+def test_table_has_no_second_false_safe_verdict():
+    """Every failure that the tests of ``check stop`` can exempt is a stop that it wrongly allowed."""
+    names = {failure.name for failure in load_table() if failure.search == "check-stop"}
+    assert names <= {"stall-including-northd-backoff"}, "fix the wrong verdict instead of listing it"

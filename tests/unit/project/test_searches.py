@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 SEARCH = """
 import pytest
 
-@pytest.mark.search("colors", sample=2, new=6, at_least={{"bright": 0.3}})
+@pytest.mark.search("colors", sample=2, new=6, at_least={{"bright": 0.3}}, max_failed=0.3)
 def test_colors(search):
     size = search.cycle("size", [1, 2, 3])
     color = search.rng.choice({colors})
@@ -87,6 +87,14 @@ def test_other_failure_of_new_state_is_listed_and_saved_with_working_replay_comm
     replay = run(suite, *shlex.split(command)[1:])
     replay.assert_outcomes(passed=1)
     assert "  stuck" in replay.outlines
+
+
+@pytest.mark.parametrize(("selection", "is_red"), [("new-", True), ("new-1 or new-2 or new-4", False)])
+def test_too_many_other_failures_fail_whole_search(suite, selection, is_red):
+    write_search(suite, 'search.expect(size == 1, "stuck")')
+    result = run(suite, "--ovn-seed", "9", "-k", selection)
+    assert result.ret == (pytest.ExitCode.TESTS_FAILED if is_red else pytest.ExitCode.OK)
+    assert ("4 of 6 states, but at most 2" in result.stdout.str()) == is_red
 
 
 def test_results_of_xdist_workers_reach_summary(suite, monkeypatch):
