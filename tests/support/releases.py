@@ -40,6 +40,7 @@ PLANS = {
     "8a8cce71": {},
     "c5d3f6db": {},
     "27174e87": {},
+    "cf195cf1": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)

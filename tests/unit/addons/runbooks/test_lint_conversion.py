@@ -60,7 +60,7 @@ def test_lint_notes_conversion_in_script_that_can_only_be_run(tmp_path: Path) ->
 @pytest.mark.parametrize("path", EXPORTS, ids=lambda path: path.parent.name)
 def test_lint_notes_backups_in_export_of_earlier_release(path: Path) -> None:
     lines = path.read_text(encoding="utf-8").splitlines()
-    uses_plugin = path.parent.name not in ("8a8cce71", "c5d3f6db", "27174e87")
+    uses_plugin = path.parent.name not in ("8a8cce71", "c5d3f6db", "27174e87", "cf195cf1")
     expected = ["kubectl ko nb backup", "kubectl ko sb backup"] if uses_plugin else []
     assert [lines[number - 1] for number in find_noted_lines(path)] == expected
 
