@@ -7,10 +7,11 @@ from contextlib import closing
 
 import pytest
 
-from harness.cluster import CENTRAL, Database, Versions, nb_leader
+from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.runner import run
@@ -106,5 +107,5 @@ def test_northd_handover_adds_no_transfers_of_sb(sb_mib, monkeypatch):
         return terms
 
     with_handover = count_terms()
-    monkeypatch.setattr(nb_leader, "preferred_sb_leaders", lambda _view: frozenset())
+    monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
     assert with_handover == count_terms()

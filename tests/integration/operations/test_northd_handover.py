@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_15, V1_16_2
 from harness import scenario
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
-from harness.cluster import Database, _northd_lock
+from harness.cluster import CENTRAL, Database, _northd_lock, nb_leader
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
@@ -146,6 +146,13 @@ def test_fault_free_removal_and_addition_stall_briefly(verb, members, seed, vers
     assert max(map(outcome.stall, Database)) <= (17 if has_lost_pod else 5)
 
 
+def test_new_node_is_preferred_sb_leader_only_while_other_pods_do_not_list_it(lab):
+    (new_pod,) = (pod for pod in lab.view().pods_of(CENTRAL) if pod.node == NEW)
+    assert nb_leader.preferred_sb_leaders(lab.view()) == {new_pod.address}
+    Runner(lab, guarded.add(lab.view(), NEW)).run()
+    assert nb_leader.preferred_sb_leaders(lab.view()) == set()
+
+
 def test_handover_is_needed_only_before_leader_stops(lab):
     needed = {node for node in OUTDATED if _northd_lock.is_handover_needed(lab.view(), [node])}
     assert needed == {scenario.leader(lab, database) for database in Database}
@@ -153,7 +160,11 @@ def test_handover_is_needed_only_before_leader_stops(lab):
 
 @pytest.mark.slow
 @pytest.mark.sampled("northd handover", 6)
-@pytest.mark.parametrize("versions", CURRENT_PROFILES, ids=lambda versions: versions.kube_ovn)
+@pytest.mark.parametrize(
+    "versions",
+    [*CURRENT_PROFILES, pytest.param(V1_13_15, id="kubernetes-1.20")],
+    ids=lambda versions: versions.kube_ovn,
+)
 @pytest.mark.parametrize("members", [3, 5])
 @pytest.mark.parametrize("role", ["leads-both", "leads-neither", "first"])
 @pytest.mark.parametrize("pause", [0.0, 15.0])

@@ -45,26 +45,39 @@ def test_leadership_transfer_between_listed_members_does_not_stall_sb() -> None:
         assert lab.client().stop().longest_stall(Database.SB) <= 2
 
 
-def longest_stall_in_sb(verb: str, seed: int) -> float:
+def record_writes(verb, seed):
+    """Remove or replace the leader of sb, and return the client's history."""
     with Lab("sim").closing(SPEC, Tape(seed=seed)) as lab:
         view = lab.view()
         old = leader(lab, Database.SB)
         plan = guarded.remove(view, old) if verb == "remove" else guarded.replace(view, old, SPARE)
         lab.client().start()
         Runner(lab, plan).run()
-        history = lab.client().stop()
-    return history.longest_stall(Database.SB)
+        return lab.client().stop()
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("verb", ["replace", "remove"])
-def test_early_transfer_prevents_stall_if_lock_cannot_be_moved(verb: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In some schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
-    monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
-    with_rule = [longest_stall_in_sb(verb, seed) for seed in range(6)]
+def test_change_of_sb_leader_stalls_briefly_in_each_schedule(verb, seed):
+    history = record_writes(verb, seed)
+    assert history.longest_stall(Database.SB) <= 4
+    assert max(history.without_backoff().longest_stall(database) for database in Database) <= 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("verb", "seed", "can_move_lock"),
+    [("replace", 0, True), ("replace", 4, True), ("replace", 2, False), ("remove", 1, False)],
+)
+def test_early_transfer_prevents_stall_in_sb(verb, seed, can_move_lock, monkeypatch):
+    """In these schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
+    if not can_move_lock:
+        monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
+    history = record_writes(verb, seed)
+    assert max(map(history.longest_stall, Database)) <= 3
     monkeypatch.setattr(nb_leader, "_leader_that_causes_backoff", lambda *_: None)
-    without_rule = [longest_stall_in_sb(verb, seed) for seed in range(6)]
-    assert any(short <= 3 and long > 6 for short, long in zip(with_rule, without_rule, strict=True))
+    assert record_writes(verb, seed).longest_stall(Database.SB) > 6
 
 
 @pytest.mark.slow

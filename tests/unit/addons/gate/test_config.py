@@ -1,6 +1,7 @@
 """Tests of ovnswap.toml: its validation, and the settings that each procedure gets from it."""
 
 import codecs
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -204,15 +205,23 @@ def test_configuration_is_read_as_editors_save_it(project, content):
     assert load_config(project / "ovnswap.toml") == expected
 
 
+def to_statement(table):
+    values = {key.replace("-", "_"): tuple(value) if isinstance(value, list) else value for key, value in table.items()}
+    return Statement(**values)
+
+
 @given(start=st.integers(0, len(CONFIG)), length=st.integers(0, 12), inserted=st.text('[]"=.,\n {}0a\\-', max_size=4))
-def test_damaged_configuration_loads_or_is_rejected(tmp_path_factory, start, length, inserted):
+def test_damaged_configuration_loads_completely_or_is_rejected(tmp_path_factory, start, length, inserted):
     path = tmp_path_factory.getbasetemp() / "damaged.toml"
     path.write_text(CONFIG[:start] + inserted + CONFIG[start + length :])
     try:
         config = load_config(path)
     except BadInput:
         return
-    assert config.find_procedure("unlisted.sh") == Statement()
+    document = tomllib.loads(path.read_text())
+    assert set(document) <= {"cluster", "procedures"}
+    assert config.cluster == to_statement(document.get("cluster", {}))
+    assert config.procedures == {name: to_statement(table) for name, table in document.get("procedures", {}).items()}
 
 
 @pytest.mark.parametrize(
