@@ -178,7 +178,8 @@ def run_case(state: dict[str, Any]) -> str:
     return "done"
 
 
-@pytest.mark.search("incomplete-changes", sample=8, new=60, at_least={"allowed": 0.45})
+# About 74 % of the plans are allowed. The bound is three standard deviations lower for this number of new states.
+@pytest.mark.search("incomplete-changes", sample=30, new=300, at_least={"allowed": 0.66})
 def test_plan_for_partially_changed_cluster_never_loses_quorum(search: SearchCase) -> None:
     outcome = run_case(search.keep("cluster", lambda: find_state(search.seed)))
     search.count(allowed=outcome)
