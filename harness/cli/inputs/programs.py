@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.markdown import find_rollback_lines
 from harness.addons.runbooks.formats.program_files import can_interpret, is_program
 from harness.addons.runbooks.formats.source_file import MAX_RUNBOOK_BYTES, find_called_files, read_script
@@ -57,9 +58,9 @@ def is_saved_plan(content: bytes) -> bool:
 def warn_unchecked_rollback(content: bytes, name: str) -> None:
     """Print a note if the document has a rollback section, because that section is not checked."""
     if not is_program(name) and (lines := find_rollback_lines(content.decode(errors="replace"))):
-        print_message(
-            f"note: {name}:{lines[0]}: the rollback section is not checked; to check it, move it to a separate file"
-        )
+        # The section of an export has no commands of its own to move. It refers to a plan that does not exist yet.
+        advice = "" if is_export(content) else "; to check it, move it to a separate file"
+        print_message(f"note: {name}:{lines[0]}: the rollback section is not checked{advice}")
 
 
 def check_single_procedure(content: bytes, name: str, label: str) -> None:

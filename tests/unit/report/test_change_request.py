@@ -60,3 +60,21 @@ def test_recover_plan_is_marked_irreversible(tmp_path: Path) -> None:
 
 def test_plan_refuses_to_remove_only_member() -> None:
     assert ovnswap("plan", "remove", "kube-ovn-control-plane", "--members", "1", "-o", "md").exit_code == 3
+
+
+@pytest.mark.slow
+def test_warning_not_to_stop_does_not_contradict_rollback(tmp_path: Path) -> None:
+    change_request(tmp_path, "replace", OLD_NODE, "--with", "kube-ovn-control-plane4")
+    warnings = re.findall(r"Do not stop here(.*)\n- Rollback: ", (tmp_path / "plan.md").read_text(encoding="utf-8"))
+    assert warnings
+    assert all("rollback" in warning for warning in warnings)
+
+
+@pytest.mark.slow
+def test_lint_suggests_moving_rollback_section_unless_it_was_exported(tmp_path: Path) -> None:
+    advice = "separate file"
+    change_request(tmp_path, "add", "kube-ovn-control-plane4")
+    label = "```\nkubectl label node db-4 kube-ovn/role{}\n```\n"
+    (tmp_path / "own.md").write_text(f"## Add\n\n{label.format('=master')}\n## Rollback\n\n{label.format('-')}")
+    assert advice in ovnswap("lint", str(tmp_path / "own.md")).stderr
+    assert advice not in ovnswap("lint", str(tmp_path / "plan.md")).stderr
