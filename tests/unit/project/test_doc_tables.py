@@ -12,6 +12,7 @@ from itertools import groupby
 
 import pytest
 
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
 from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.cli.commands.explain import find_explanation
 from harness.invariants import CATALOGUE, Grade
@@ -120,8 +121,15 @@ def format_faults() -> str:
     return format_table(("Fault", "Effect"), ((f"`{fault['id']}`", fault["title"]) for fault in faults))
 
 
+def format_gate_releases() -> str:
+    columns = {"Kube-OVN": "--kube-ovn", "Kubernetes": "--kubernetes", "OVS": "--ovs"}
+    rows = ([profile.options()[option] for option in columns.values()] for profile in CURRENT_PROFILES[1:])
+    return format_table(columns, rows)
+
+
 TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/runbook-formats.md", "commands"): format_commands,
+    ("docs/reference/gate.md", "releases"): format_gate_releases,
     ("docs/reference/properties.md", "table"): format_properties,
     ("docs/reference/safety-rules.md", "rules"): format_safety_rules,
     ("docs/reference/safety-rules.md", "routes"): format_unenforced_rules,
