@@ -66,7 +66,11 @@ def check_kick_confirmed(context: LintContext) -> LintProblems:
             if isinstance(later, steps.ConfirmKicked) and later.database is step.database:
                 break
             # nb and sb are separate Raft clusters, so both removals can be confirmed together.
-            if isinstance(later, steps.Kick) and host_of(later.address) == host_of(step.address):
+            if (
+                isinstance(later, steps.Kick)
+                and later.database is not step.database
+                and host_of(later.address) == host_of(step.address)
+            ):
                 continue
             if not later.read_only:
                 yield line, f"the removal from {step.database} is not confirmed before the next change ({later.title})"

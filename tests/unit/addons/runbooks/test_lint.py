@@ -96,6 +96,7 @@ REMOVAL_MISTAKES = [
         8,
     ),
     ("KICK-UNCONFIRMED", drop_lines(REMOVAL, "nb status"), 5),
+    ("KICK-UNCONFIRMED", REMOVAL.replace("kubectl ko sb kick <ID>\n", "kubectl ko sb kick <ID>\n" * 2), 9),
     ("KICK-UNCONFIRMED", REMOVAL.replace("sb kick <ID>\nkubectl ko sb status", "sb kick <ID>"), 9),
     ("KICK-UNCONFIRMED", REMOVAL.replace("kubectl ko sb kick <ID>\nkubectl ko sb status", LEAVE), 9),
     ("SCALE-EARLY", drop_lines(REMOVAL, "kubectl wait"), 12),
