@@ -130,7 +130,7 @@ def _step_section(
     during = ", ".join(f"{name} {format_margin(value)}" for name, value in row.during.items())
     out.append(f"- Failures tolerated: {after}" + (f" (during the step: {during})" if during != after else ""))
     if not safe:
-        alternative = ", or follow the rollback now" if rollback.command or rollback.needs_reverse_plan else ""
+        alternative = ", or follow the rollback now" if rollback.restores_members else ""
         out.append(f"- **Do not stop here.** Continue with the next step immediately{alternative}.")
     if rollback.command:
         out.append(f"- Rollback: {inline_code(rollback.command)}")

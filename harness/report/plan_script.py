@@ -275,7 +275,10 @@ def _step_lines(
                 f"{clean(row.step.title)}: takes {durations.format_step_duration(number)}, "
                 f"tolerates {format_tolerance(row)}"
             )
-            summary += "" if safe[number - 1] else "; DO NOT STOP AFTER THIS STEP"
+            if not safe[number - 1]:
+                summary += "; DO NOT STOP AFTER THIS STEP"
+                if rollbacks[number - 1].restores_members:
+                    summary += ": continue, or follow the rollback below, without delay"
             yield from wrap_text(summary, f"# {number}. ", "#    ")
             yield from _undo_lines(rollbacks[number - 1])
             yield from wrap_command(f"step {number} {commands[number - 1]}")

@@ -42,7 +42,7 @@ from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNex
 from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._exports.guarded_commands import move_leader_off
-from harness.report._exports.rollback import find_rollbacks, format_standalone
+from harness.report._exports.rollback import Rollback, find_rollbacks, format_standalone
 from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
@@ -346,10 +346,9 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, 
     return lines
 
 
-def _format_undo(plan: Plan, number: int, view: ClusterView, *, is_recorded: bool) -> str:
-    """Format the rollback of step ``number``. ``abort`` can only roll back a run that is recorded in the cluster."""
-    rollback = find_rollbacks(plan, view)[number - 1]
-    if is_recorded and (rollback.command or rollback.needs_reverse_plan):
+def _format_undo(plan: Plan, rollback: Rollback, *, is_recorded: bool) -> str:
+    """Format a step's rollback. ``abort`` can only roll back a run that is recorded in the cluster."""
+    if is_recorded and rollback.restores_members:
         return f"quit, then run: ovnswap abort --rollback{procedure_option(plan.procedure)}"
     return format_standalone(plan, rollback)
 
@@ -370,16 +369,13 @@ def _format_step(
         f"  done when: {clean(step.done_when(view))}",
         f"  tolerates: {tolerance} (server failures during this step)",
     ]
-    if undo := _format_undo(plan, number, view, is_recorded=holds_lock):
+    rollback = find_rollbacks(plan, view)[number - 1]
+    if undo := _format_undo(plan, rollback, is_recorded=holds_lock):
         lines.append(f"  to undo:   {clean(undo)}")
-    return [
-        *lines,
-        *(
-            []
-            if compute_safe_points(plan.steps)[number - 1]
-            else ["  DO NOT STOP after this step: continue immediately"]
-        ),
-    ]
+    if not compute_safe_points(plan.steps)[number - 1]:
+        alternative = ", or follow the rollback now" if rollback.restores_members else ""
+        lines.append(f"  DO NOT STOP after this step: continue immediately{alternative}")
+    return lines
 
 
 add_verbs(guide, _options, _guide)

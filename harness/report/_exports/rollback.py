@@ -58,6 +58,10 @@ class Rollback:
     advice: str = ""
     needs_reverse_plan: bool = False
 
+    @property
+    def restores_members(self) -> bool:
+        return bool(self.command) or self.needs_reverse_plan
+
 
 def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
     """Return the rollback of each step. ``view`` is the cluster view that the plan is based on."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.cli.commands.guide import step_lines
 from harness.cluster import Fact
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -86,3 +87,12 @@ def test_json_includes_commands_of_reverse_plan() -> None:
     first, *_, last = plan_data(plan, plan.forecast(view), view, "", ())["forecast"]
     assert first["undo"] == "nothing to undo"
     assert last["undo"].endswith(" && ".join(format_reverse_commands(plan, "rollback.md")))
+
+
+def test_script_and_guide_offer_rollback_where_they_warn_not_to_stop() -> None:
+    view = healthy(3).view()
+    plan = guarded.remove(view, C)
+    (comment,) = re.findall(r"(?s)DO NOT STOP(.*?)undo:", render_script(plan, plan.forecast(view), view))
+    (warning,) = (line for line in step_lines(plan, find_number(plan, Remove), view) if "DO NOT STOP" in line)
+    assert "rollback" in comment
+    assert "rollback" in warning
