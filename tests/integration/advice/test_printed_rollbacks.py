@@ -21,10 +21,13 @@ from harness.procedures.steps import RollNextPod
 from harness.report._rehearsal.change import build_rollback_section
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
+from harness.tape import Tape
 from tests.support.operations.operators import Operators
+from tests.support.paths import RELEASED_DIR, ROOT
 from tests.support.safety_rules.routes import Task, follow_runbook, run_runbook, run_script
 from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial
+from tests.support.truth.terminal import Terminal
 
 REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 31)
 GROW = Change("add", 1, 23)
@@ -96,6 +99,26 @@ def test_rollback_of_script_restores_cluster_in_real_shell(change: Change, numbe
         run_steps(trial, run_script, 1, number)
         instruction = rollbacks.read_from_script(render(trial, render_script), number)
         assert roll_back(trial, run_script, instruction, number) == []
+
+
+@pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
+def test_reverse_plan_of_manual_restores_cluster_after_export_of_0_6(name: str, tmp_path: Path) -> None:
+    """Follow the upgrade step of 0.7.0. Older exports do not print the reverse plan, so it comes from the manual."""
+    export = RELEASED_DIR / "cf195cf1" / name
+    manual = (ROOT / "docs/how-to/change-a-node.md").read_text(encoding="utf-8")
+    example = manual.partition("### Roll back an export")[2].split("```")[1].strip()
+    # The export accepts only the Raft cluster IDs of the lab from which it was planned, which had no seed.
+    change = replace(REMOVE, versions=Versions((1, 20), "v1.13.15", "3.1"))
+    with closing(Trial(change, 1, tmp_path, tape=Tape())) as trial:
+        if name == "plan.md":
+            assert follow_runbook(trial.lab, export.read_text(encoding="utf-8"), STEP_TIMEOUT)
+        else:
+            with Terminal(trial.lab, tmp_path) as terminal:
+                assert terminal.run(["sh", str(export)]) == 0, terminal.screen
+        assert trial.find_differences()
+        commands = example.replace("replace NEW --with OLD", f"add {trial.plan.old.node}").splitlines()
+        rollbacks.follow(trial, Instruction(reverse=tuple(commands)))
+        assert trial.find_damage() + trial.find_differences() == []
 
 
 def run_ovnswap(operators: Operators, command: str) -> None:

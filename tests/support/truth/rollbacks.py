@@ -56,12 +56,12 @@ class Change:
 class Trial:
     """One cluster in which ``change`` is planned, while a client writes."""
 
-    def __init__(self, change: Change, seed: int, directory: Path) -> None:
+    def __init__(self, change: Change, seed: int, directory: Path, *, tape: Tape | None = None) -> None:
         self.change, self.directory = change, directory
         spec = ClusterSpec(members=change.members, spares=1, versions=change.versions)
         *self._members, spare = spec.node_names()
         old = self._members[seed % change.members]
-        self.lab = Lab(spec, Tape(seed=seed), since=0.0)
+        self.lab = Lab(spec, Tape(seed=seed) if tape is None else tape, since=0.0)
         self.lab.sleep(60.0)
         nodes = {"remove": (old,), "add": (spare,), "replace": (old, spare)}[change.verb]
         self.request = PlanRequest("guarded", change.verb, *nodes, accept_stall=change.accepts_stall)
