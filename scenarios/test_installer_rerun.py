@@ -111,8 +111,11 @@ def test_status_advice_restores_change_and_keeps_original_rows(
     findings = site.list_findings()
     assert findings[0]["id"] == "old-configuration", findings
     assert expected in findings[0]["todo"]
+    # ovn-northd can connect to the second nb and the original sb. That sb then has the second cluster's rows, which
+    # the repair must replace. Therefore, the original nb determines the expected rows of both databases.
+    original = read_rows(cluster, NB, members)
     for database in DATABASES:
-        rows[database] |= read_rows(cluster, database, members)
+        rows[database] |= original
 
     site.follow_status()
     repaired = read_rows(cluster, NB, members)

@@ -189,7 +189,8 @@ def assert_original_cluster(
             assert (status.status, status.has_leader) == ("cluster member", True)
             assert status.cluster_id == installed.cluster_id(database)
             assert sorted(host_of(entry.address) for entry in status.servers) == hosts
-            assert rows[database] <= cluster.rows(database, name)
+            missing = rows[database] - cluster.rows(database, name)
+            assert not missing, f"{database} on {name} lacks the rows {sorted(missing)}"
     assert sorted(node.address for node in view.labelled()) == hosts
     assert sorted((pod.address, pod.ready) for pod in view.pods_of(CENTRAL)) == [(host, True) for host in hosts]
     for owner in (*view.workloads, *(pod for pod in view.pods if pod.active)):
