@@ -9,6 +9,7 @@ ovn-northd is paused. The benchmark exits with 1 if a check causes an election, 
 
 from __future__ import annotations
 
+import hashlib
 import ipaddress
 import multiprocessing
 import re
@@ -107,7 +108,9 @@ def read_peak_mib() -> int:
 
 def run_check(name: str, executor: KubernetesExecutor, backup: Path, worker: str) -> str:
     if name == "preview":
-        steps = (RestoreBackup(NB, str(backup), digest=""), RemoveOutdatedPorts())
+        with backup.open("rb") as file:
+            digest = hashlib.file_digest(file, "sha256").hexdigest()
+        steps = (RestoreBackup(NB, str(backup), digest=digest), RemoveOutdatedPorts())
         plan = Plan("guarded", "restore", old=None, new=None, steps=steps)
         return preview_ports(plan, executor.view(), executor)[0].seen
     if name == "step":
