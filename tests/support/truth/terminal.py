@@ -23,14 +23,16 @@ from tests.support.truth.console import run_command as type_line
 from tests.support.truth.lab import Lab
 
 PROGRAM = """#!/bin/sh
-trap '' INT  # Otherwise the thread would block forever while it writes the response.
+trap '' INT  # A request that Ctrl-C interrupts still gets its response.
 exec 9>'{at}/lock'
 flock 9
-{{ printf '%s\\036' "${{0##*/}}" "$@"; }} >'{at}/asked'
-read -r code <'{at}/code'
+# The thread opens 'asked' only after its previous response, so this process cannot receive that response.
+{{ exec 8<>'{at}/code'; printf '%s\\036' "${{0##*/}}" "$@"; }} >'{at}/asked'
+read -r code <&8
 cat '{at}/out'
 exit "$code"
 """
+_STOP_REQUEST = "\0"
 SILENCE_TIMEOUT_SECONDS = 120
 READY = "READY$ "
 PROMPT = "Type go to continue: "
@@ -62,18 +64,24 @@ class Terminal:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        (self.path / "asked").write_text("")
+        (self.path / "asked").write_text(_STOP_REQUEST)
         self._thread.join()
 
     def _serve_requests(self) -> None:
-        while arguments := (self.path / "asked").read_text().split("\036")[:-1]:
+        """Answer requests until the session ends. A stub can be killed at any time, such as when its shell exits."""
+        while _STOP_REQUEST not in (request := (self.path / "asked").read_text()):
+            arguments = request.split("\036")[:-1]
+            if not arguments:
+                continue
             try:
                 result = self._run_request(arguments)
             except Exception as error:
                 self.unknown.append(f"{arguments}: {error!r}")
                 result = ShellResult(99, f"{error!r}\n")
             (self.path / "out").write_text(result.out)
-            (self.path / "code").write_text(f"{result.code}\n")
+            # A pipe that is also open for reading neither blocks nor breaks if the stub has exited.
+            with (self.path / "code").open("r+b", buffering=0) as pipe:
+                pipe.write(f"{result.code}\n".encode())
 
     def _run_request(self, arguments: list[str]) -> ShellResult:
         if arguments[0] == "sleep":
