@@ -7,7 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from ci.pinned import FAULTS_OF_0_6
+from ci.tiers import Tier, tier_of
 from tests.support.default_faults import use_default_faults
+from tests.support.hidden_programs import hide_installed_ovs
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -19,6 +21,16 @@ def _skip_bash_check() -> Iterator[None]:
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("harness.addons.gate.script_campaign.check_against_bash", lambda run, *_: (run, None))
+        yield
+
+
+@pytest.fixture(autouse=True)
+def _hide_ovs_from_fast_tests(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Make a test of ``make test`` that needs OVS fail on every machine, and not only on those without it."""
+    if tier_of(request.node) is Tier.FAST:
+        with hide_installed_ovs():
+            yield
+    else:
         yield
 
 

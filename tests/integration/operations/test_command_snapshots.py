@@ -24,6 +24,7 @@ from harness.cluster.run_record import current_user
 from harness.operations import settings as run_settings
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.golden import check
+from tests.support.hidden_programs import hide_installed_ovs
 from tests.support.operations.operators import Operators
 
 FILES = ("pods.txt", "nb.txt", "sb.txt")
@@ -98,6 +99,13 @@ def workspace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     for name in ("GITHUB_ACTIONS", "GITHUB_STEP_SUMMARY"):
         monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture(autouse=True)
+def without_ovs() -> Iterator[None]:
+    """Keep the snapshots the same on every machine. ``verify`` loads the backups only if it finds ovsdb-tool."""
+    with hide_installed_ovs():
+        yield
 
 
 @pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])

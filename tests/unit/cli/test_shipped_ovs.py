@@ -40,6 +40,8 @@ ARGUMENTS = {
     "stop": (OLD_NODE,),
 }
 """The arguments of each command, by the last word of its name."""
+READS_BACKUP = ("apply restore", "rehearse restore")
+"""The commands that load the backup with ovsdb-tool before they start the simulator."""
 
 
 def find_commands(command: click.Command, name: str = "") -> Iterator[str]:
@@ -75,7 +77,14 @@ def simulated_ovs(monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
     return run
 
 
-@pytest.mark.parametrize("command", [name for name in find_commands(cli) if name != "init"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        pytest.param(name, marks=[pytest.mark.needs_system] if name in READS_BACKUP else [])
+        for name in find_commands(cli)
+        if name != "init"
+    ],
+)
 def test_command_simulates_shipped_ovs_unless_ovs_is_given(command: str, simulated_ovs: Callable[..., str]) -> None:
     """``init`` creates no lab, so the next test covers it."""
     words = command.split()

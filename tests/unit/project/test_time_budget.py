@@ -166,7 +166,9 @@ def test_update_changes_only_measured_functions(suite: pytest.Pytester) -> None:
     assert durations.load(suite.path) == expected
 
 
-def test_record_is_found_by_test_id_and_stage(suite: pytest.Pytester) -> None:
+def test_record_is_found_by_test_id_and_stage(suite: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The generated test starts no server, so it must not be skipped on a machine without OVS.
+    monkeypatch.setattr("harness.executors.unavailable_reason", lambda backend: None)
     source = """
         import pytest
         class TestGroup:
