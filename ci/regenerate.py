@@ -29,6 +29,7 @@ REWRITING_TESTS = (
     "tests/unit/procedures/test_guarded.py::test_guarded_plan_matches_golden_file",
     "tests/unit/rehearsal/test_recovery_comparison.py::test_readme_table_matches_rehearsed_recoveries",
     "tests/integration/operations/test_command_snapshots.py",
+    "tests/unit/project/test_doc_examples.py::test_console_examples_print_documented_output[docs/quickstart.md]",
     "tests/unit/project/test_doc_examples.py::test_console_examples_print_documented_output[docs/tutorial.md]",
 )
 """The tests that write their expected output if OVN_REWRITE is 1."""
@@ -36,7 +37,7 @@ _GENERATORS = {
     "table of single faults": ("ci.judge_page",),
     "README of the corpus": ("ci.track_record",),
     "diagram": ("ci.picture",),
-    "tables, transcripts and tutorial": ("pytest", "-q", *REWRITING_TESTS),
+    "tables, transcripts, quickstart and tutorial": ("pytest", "-q", *REWRITING_TESTS),
 }
 
 

@@ -5,7 +5,7 @@ only ``...`` matches any number of lines, and ``...`` within a line matches any 
 unless ``$ echo $?`` follows it. A code block that follows "Save this as `NAME`:" is written to that file before
 the commands below it run.
 
-To record the tutorial's output again, run ``OVN_REWRITE=1 pytest tests/unit/project/test_doc_examples.py -k tutorial``.
+``make regenerate`` records the tutorial's output again. In the quickstart's excerpts, it updates only the numbers.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,6 +30,8 @@ QUICKSTART = ROOT / "docs" / "quickstart.md"
 TUTORIAL = ROOT / "docs" / "tutorial.md"
 CONSOLE_BLOCK = re.compile(r"(?ms)^```console\n(.*?)^```")
 SAVED_FILE = re.compile(r"(?ms)Save\s+this\s+as\s+`([^`]+)`:\n\n```\w*\n(.*?)^```")
+NUMBER = re.compile(r"(?<![ \d]) *\d+")
+"""A number with the spaces that align it."""
 PAGES = [
     page for page in (README, *sorted((ROOT / "docs").rglob("*.md"))) if CONSOLE_BLOCK.search(page.read_text("utf-8"))
 ]
@@ -72,12 +74,30 @@ def parse_examples(text: str) -> list[Example]:
     return examples
 
 
-def matches_output(expected: str, actual: str) -> bool:
-    pattern = "".join(
-        r"(?:.*\n)*?" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r" *\n"
+def build_pattern(expected: str, escape: Callable[[str], str] = re.escape) -> str:
+    return "".join(
+        r"(?:.*\n)*?" if line == "..." else ".*".join(map(escape, line.split("..."))) + r" *\n"
         for line in expected.splitlines()
     )
-    return re.fullmatch(pattern, actual) is not None
+
+
+def matches_output(expected: str, actual: str) -> bool:
+    return re.fullmatch(build_pattern(expected), actual) is not None
+
+
+def update_numbers(expected: str, actual: str) -> str:
+    """Return the excerpt ``expected`` with the numbers of ``actual``. It stays unchanged if other text differs."""
+    if matches_output(expected, actual):
+        return expected
+
+    def capture_numbers(text: str) -> str:
+        return f"({NUMBER.pattern})".join(map(re.escape, NUMBER.split(text)))
+
+    match = re.fullmatch(build_pattern(expected, capture_numbers), actual)
+    if match is None:
+        return expected
+    numbers = iter(match.groups())
+    return NUMBER.sub(lambda _: next(numbers), expected)
 
 
 def run_command(arguments: list[str], directory: Path, state: Path) -> subprocess.CompletedProcess[str]:
@@ -137,7 +157,7 @@ def record_outputs(text: str, outputs: list[str]) -> str:
     command_with_output = re.compile(r"(?m)^(\$ (?!cd |echo \$\?)(?:.*\\\n)*.*\n)(?:(?!\$ |```).*\n)*")
 
     def record_block(block: re.Match[str]) -> str:
-        return command_with_output.sub(lambda match: match[1] + mask_output(next(remaining)), block[0])
+        return command_with_output.sub(lambda match: match[1] + next(remaining), block[0])
 
     return CONSOLE_BLOCK.sub(record_block, text)
 
@@ -156,6 +176,19 @@ def record_outputs(text: str, outputs: list[str]) -> str:
 )
 def test_matches_output_skips_only_text_marked_by_ellipsis(expected: str, actual: str, is_match: bool) -> None:
     assert matches_output(expected, actual) == is_match
+
+
+@pytest.mark.parametrize(
+    ("expected", "actual", "updated"),
+    [
+        ("...\n[122.9 s] 3 steps\n", "start\n[ 98.0 s] 31 steps\n", "...\n[ 98.0 s] 31 steps\n"),
+        ("took ... 5 s\n", "took about 120 s\n", "took ... 120 s\n"),
+        ("...\nstep 2\n...\n", "step 1\nstep 2\n", "...\nstep 2\n...\n"),
+        ("3 passed\n", "4 failed\n", "3 passed\n"),
+    ],
+)
+def test_update_numbers_changes_only_outdated_numbers(expected: str, actual: str, updated: str) -> None:
+    assert update_numbers(expected, actual) == updated
 
 
 def test_parse_examples_assigns_exit_code_to_previous_command() -> None:
@@ -178,7 +211,8 @@ def test_run_examples_uses_latest_version_of_saved_file(tmp_path: Path) -> None:
 
 def test_record_outputs_replaces_each_output_and_masks_durations() -> None:
     page = "```console\n$ run\n{}$ echo $?\n1\n```\ntext\n```console\n$ cd a\n$ run\n{}```\n"
-    recorded = record_outputs(page.format("old\n", "old\n"), ["1 failed in 0.52s\n", "\n$1 \\n  \n"])
+    outputs = [mask_output("1 failed in 0.52s\n"), mask_output("\n$1 \\n  \n")]
+    recorded = record_outputs(page.format("old\n", "old\n"), outputs)
     assert recorded == page.format("1 failed in ...\n", "\n$1 \\n\n")
 
 
@@ -186,14 +220,18 @@ def test_record_outputs_replaces_each_output_and_masks_durations() -> None:
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_console_examples_print_documented_output(page: Path, tmp_path: Path) -> None:
     text = page.read_text(encoding="utf-8")
-    is_recorded = REWRITE and page == TUTORIAL
     outputs = []
     for example, result in run_examples(text, tmp_path, tmp_path):
         report = f"$ {example.command}\n{result.stdout}"
-        assert is_recorded or matches_output(example.output, result.stdout), report
+        shown = example.output
+        if REWRITE and page == TUTORIAL:
+            shown = mask_output(result.stdout)
+        elif REWRITE and page == QUICKSTART:
+            shown = update_numbers(shown, result.stdout)
+        assert matches_output(shown, result.stdout), report
         assert result.returncode == example.exit_code, report
-        outputs.append(result.stdout)
-    if is_recorded:
+        outputs.append(shown)
+    if REWRITE and page in (TUTORIAL, QUICKSTART):
         page.write_text(record_outputs(text, outputs), encoding="utf-8")
 
 
