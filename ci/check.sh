@@ -345,7 +345,7 @@ compiled() {
 bench() {
   local script
   for script in bench/*.py; do
-    [[ $script =~ compile|last_release|leader_loss|nb_to_sb|outdated_ports|reboots|restore_at_size|sb_downloads|time_slices|wheels ]] || stage "$script" python "$script"
+    [[ $script =~ compile|fixed_list|last_release|leader_loss|nb_to_sb|outdated_ports|reboots|restore_at_size|sb_downloads|time_slices|wheels ]] || stage "$script" python "$script"
   done
   has cc || return 0
   compiled

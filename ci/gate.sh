@@ -1,17 +1,20 @@
 #!/usr/bin/env bash
 # gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]
+# gate.sh --search DIRECTORY [OPTIONS of ovnswap gate]
 #
-# Gate every runbook, script, saved plan and Python procedure below DIRECTORY that differs from the commit BASE, and
-# compare it with its version in BASE. A procedure also differs if a file that it imports or reads has changed, or its
-# table in ovnswap.toml, or the cluster. Run this from the project's directory, which has ovnswap.toml and need not be
-# the root of the repository. It needs only git and ovnswap, so it works in any CI system.
+# Gate every runbook, script, saved plan and Python procedure below DIRECTORY that has changed since the merge base of
+# BASE and HEAD. Each gets a fixed list of cases, and fails only if it is worse than its version in that commit. A
+# procedure has also changed if a file that it imports or reads has, or its table in ovnswap.toml, or the cluster.
+# --time-budget is the timeout of the whole job.
 #
-# --time-budget is the budget of the whole job. It is divided equally among the subjects, and a subject gets less if
-# earlier ones ran late. Without it, each procedure gets the default budget of ovnswap gate.
+# --search gates every procedure without a base, for a scheduled job. It divides --time-budget equally among them.
+#
+# Run this from the project's directory, which has ovnswap.toml and need not be the root of the repository. It needs
+# only git and ovnswap, so it works in any CI system.
 #
 # A changed file is skipped only if ovnswap finds that it cannot change a cluster, such as a README. A library
 # is gated through the scripts that source it.
-# Exit code: 1 if a gate failed, else the last non-zero code (2: a file cannot be evaluated, 7: too few runs), else 0.
+# Exit code: 1 if a gate failed, else the last non-zero code (2: a file cannot be evaluated, 7: inconclusive), else 0.
 # Reports are written to gate-report/, one directory per subject. Set OVNSWAP_COMMAND to change how ovnswap is called.
 set -uo pipefail
 
@@ -20,7 +23,7 @@ die() {
   exit 2
 }
 
-[ $# -ge 2 ] || die "usage: gate.sh BASE DIRECTORY [OPTIONS of ovnswap gate]"
+[ $# -ge 2 ] || die "usage: gate.sh BASE|--search DIRECTORY [OPTIONS of ovnswap gate]"
 base=$1 directory=$2
 shift 2
 
@@ -47,7 +50,17 @@ passed+=("$@")
 SECONDS=0
 
 read -ra command <<<"${OVNSWAP_COMMAND:-ovnswap}"
-git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
+is_search=
+if [ "$base" = --search ]; then
+  is_search=yes
+  base=$(git hash-object -t tree /dev/null) || exit 2 # Every procedure differs from the empty tree.
+else
+  git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
+  # BASE may have advanced, and its newer commits are not part of this change.
+  merge_base=$(git merge-base "$base" HEAD) ||
+    die "no merge base of $base and HEAD found (the clone may be shallow) -> run git fetch --unshallow"
+  base=$merge_base
+fi
 [ -e "$directory" ] || git cat-file -e "$base:./$directory" 2>/dev/null ||
   die "$directory not found -> run this from the project's directory"
 
@@ -77,22 +90,25 @@ if [ ${#changed[@]} -gt 0 ]; then
   mapfile -t subjects <"$old/subjects"
 fi
 
-# Gate the current subject with the given options, within its share of the budget.
+# Gate the current subject with the given options, within the time that remains.
 run_gate() {
-  local limit=() share remaining
-  if [ -n "$budget" ]; then
-    share=$((budget / ${#subjects[@]}))
-    remaining=$(((budget - SECONDS) / (${#subjects[@]} - number + 1)))
-    share=$((remaining < share ? remaining : share))
-    # Even if the budget has run out, the subject must be linted and get a verdict.
-    limit=(--time-budget "$((share > 0 ? share : 1))s" --share-budget)
+  local mode=() seconds=$((${budget:-0} - SECONDS))
+  if [ -n "$is_search" ]; then
+    mode=(--share-budget)
+    seconds=$((seconds / (${#subjects[@]} - number + 1)))
+  else
+    mode=(--pull-request --base-directory "$previous_project")
   fi
-  "${command[@]}" gate "$subject" "$@" "${limit[@]}" "${passed[@]}"
+  # Even if the budget has run out, the subject must be linted and get a verdict.
+  [ -z "$budget" ] || mode+=(--time-budget "$((seconds > 0 ? seconds : 1))s")
+  GITHUB_STEP_SUMMARY=$old/summary "${command[@]}" gate "$subject" "$@" "${mode[@]}" "${passed[@]}"
 }
 
+touch "$old/summary-failed" "$old/summary-passed"
 number=0
 for subject in "${subjects[@]}"; do
   number=$((number + 1))
+  : >"$old/summary"
   previous=
   module=${subject%:*}
   if [ -e "$subject" ]; then
@@ -110,6 +126,11 @@ for subject in "${subjects[@]}"; do
     code=$?
   fi
   record $code
+  [ $code = 0 ] && group=passed || group=failed
+  cat "$old/summary" >>"$old/summary-$group"
 done
+# The reviewer reads the failures first. GitHub does not show a summary above 1 MiB.
+cat "$old/summary-failed" "$old/summary-passed" | head -c 1048576 >>"${GITHUB_STEP_SUMMARY:-/dev/null}"
+[ $number -gt 0 ] || [ -z "$is_search" ] || die "no procedure found below $directory -> add its files to Git"
 [ $number -gt 0 ] || [ $worst != 0 ] || echo "gate.sh: no procedure below $directory differs from $base"
 exit $worst

@@ -1,9 +1,13 @@
 # On every pull request, run your scenarios and gate each procedure whose files or settings have changed.
+# Once a week, search all procedures for rarer failures. Do not make the job `search` a required check.
 # `ovnswap init` writes this file to .github/workflows/, and the script that it calls to ci/gate.sh.
 # Set OVNSWAP to the source from which you install ovnswap, and RUNBOOKS to the directory that is gated.
 # Replace TAG with a release tag or a commit, because a new release can change the verdicts.
 name: ovnswap
-on: [pull_request]
+on:
+  pull_request:
+  schedule: [{cron: "23 3 * * 1"}]
+  workflow_dispatch:
 permissions: {contents: read}
 env: {RUNBOOKS: runbooks, OVNSWAP: "git+https://example.org/ovnswap.git@TAG"}
 # The directory that has ovnswap.toml, relative to the root of the repository. The reports' path below includes it.
@@ -20,6 +24,7 @@ jobs:
       # With `python -m`, scenarios can import runbooks/ even if your pytest configuration does not set pythonpath.
       - run: python -m pytest scenarios/
   gate:
+    if: github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # Each job runs a fixed share of the cases. A change passes if all jobs pass. Add shards for faster results.
@@ -37,10 +42,29 @@ jobs:
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
-      # The budget is for the whole job. Each changed Python procedure needs about 3 minutes of it for --at-least.
-      - run: >-
-          ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --shard "$SHARD" --time-budget 12m --at-least first-round
-          --sandbox -o github
+      # The cases are the same on every runner. The budget is only a timeout for the whole job, with exit code 7.
+      - run: ci/gate.sh "origin/$GITHUB_BASE_REF" "$RUNBOOKS" --shard "$SHARD" --time-budget 30m --sandbox -o github
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: "gate-${{ matrix.shard }}", path: gate-report}
+  search:
+    if: github.event_name != 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix: {shard: [1, 2, 3, 4]}
+    env: {SHARD: "${{ matrix.shard }}/${{ strategy.job-total }}"}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with: {python-version: "3.12"}
+      - run: >-
+          sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
+          ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: pip install "ovnswap[lab] @ $OVNSWAP"
+      # The procedures share the budget. Allow about 12 minutes for each.
+      - run: ci/gate.sh --search "$RUNBOOKS" --shard "$SHARD" --time-budget 60m --sandbox -o github
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with: {name: "search-${{ matrix.shard }}", path: gate-report}

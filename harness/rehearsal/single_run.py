@@ -148,6 +148,8 @@ class RunSummary:
     """The procedure's own steps that a handover to the guarded procedure skipped, or None if there was no handover."""
     switch_restarts: SwitchRestarts | None = None
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
+    leftovers: tuple[str, ...] = ()
+    """The problems in the final state of an unsafe plan run, whose ``reasons`` are only the safety violations."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -542,6 +544,7 @@ class RehearsalRun:
             stall_explanation=self._create_explainer().explain_stall(limited) if has_long_stall else None,
             northd_backoff=max(nb, sb) - stall,
             unobserved=self._timeline.seconds_unobserved,
+            leftovers=self._oracle.leftovers,
             skipped_steps=self._skipped_steps,
             switch_restarts=self._oracle.observer.read_switch_restarts(),
         )

@@ -119,7 +119,7 @@ class Oracle:
     ``REFUSED`` instead of a failure.
 
     The checker does not keep the case, because a forked run gets its faults after it has started. :meth:`verdict`
-    receives them instead, and sets ``ends_without_quorum``.
+    receives them instead, and sets ``ends_without_quorum``. For an unsafe run, it also sets ``leftovers``.
     """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
@@ -146,6 +146,7 @@ class Oracle:
         self._changed = False
         self.unhealed_nodes: tuple[str, ...] = ()
         self.ends_without_quorum = False
+        self.leftovers: tuple[str, ...] = ()
 
     def record_outcome(self, how: str, reason: str, acts: int) -> None:
         """Record how one attempt to run the plan ended.
@@ -182,6 +183,7 @@ class Oracle:
             return RunFindings(is_void=True)
         unsafe = self.monitor.violations_with_grade(Grade.SAFETY) + self.monitor.at_end(end, (Grade.SAFETY,))
         if unsafe:
+            self.leftovers = _format_violations(self.monitor.at_end(end, (Grade.ORDER,)))
             return RunFindings(unsafe=_format_violations(unsafe))
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
         # left broken, the other nodes must still become healthy, unless a disk lost data.

@@ -50,11 +50,11 @@ class Repository:
         self.commit()
 
     def run_workflow(
-        self, shard: int = 1, *, function_options: str = "", file_options: str = ""
+        self, shard: int = 1, *, job_name: str = "gate", function_options: str = "", file_options: str = ""
     ) -> subprocess.CompletedProcess[str]:
         """Run the gate's step for one shard, in the directory and with the shell that GitHub Actions uses."""
         workflow = yaml.safe_load((self.root / WORKFLOW_PATH).read_text())
-        job = workflow["jobs"]["gate"]
+        job = workflow["jobs"][job_name]
         *_, gate, upload = job["steps"]
         (tools := self.root.parent / "tools").mkdir(exist_ok=True)
         (tools / "ovnswap").write_text(
@@ -77,6 +77,19 @@ class Repository:
         directory = self.root / workflow["defaults"]["run"]["working-directory"]
         command = ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", gate["run"]]
         return subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, check=False)
+
+    def run_script(self, *options: str) -> subprocess.CompletedProcess[str]:
+        """Run ``ci/gate.sh`` without shards, as another CI system would."""
+        self.reports = self.project / "gate-report"
+        (self.root.parent / "summary.md").write_text("")
+        env = {
+            **os.environ,
+            "PYTHONPATH": str(ROOT),
+            "OVNSWAP_COMMAND": f"{sys.executable} -m harness",
+            "GITHUB_STEP_SUMMARY": str(self.root.parent / "summary.md"),
+        }
+        command = ["ci/gate.sh", "origin/main", "runbooks", "--jobs", "1", "--replays", "0", *options]
+        return subprocess.run(command, cwd=self.project, env=env, capture_output=True, text=True, check=False)
 
     def read_results(self) -> list[dict]:
         """Return the result of each procedure from the reports that the workflow uploads."""

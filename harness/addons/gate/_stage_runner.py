@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from itertools import islice
 
+from harness.addons.gate._baselines.base_runs import BaseRuns
+from harness.addons.gate._baselines.inheritance import has_lost_writes
 from harness.addons.gate._cases.other_releases import OtherReleaseRun
 from harness.addons.gate._cases.schedule import CaseSchedule
 from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
-from harness.addons.gate._settings import GateSettings
+from harness.addons.gate._settings import GateSettings, PullRequest
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.result import (
     FAULT_FREE_STAGES,
     FailureMode,
     GateResult,
+    PullRequestResult,
     StageResult,
     compute_metrics,
+    convert_stall_to_failure,
     describe_long_stall,
     find_long_stall,
     group_failures,
@@ -42,6 +49,7 @@ class StageRunner:
 
     ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
     ``find_exemption`` is called for each failed run as it arrives, so that its control runs count toward the budget.
+    For a pull request, ``base`` repeats the failed runs after each phase of the schedule.
     """
 
     def __init__(
@@ -51,9 +59,11 @@ class StageRunner:
         tell: GateProgressCallback,
         began: float,
         find_exemption: ExemptionCheck = find_pair_exemption,
+        *,
+        base: BaseRuns | None = None,
     ) -> None:
         self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
-        self._find_exemption = find_exemption
+        self._find_exemption, self._base = find_exemption, base
         self._schedule = CaseSchedule(stages, settings.selection, settings.min_coverage, self._measure_used_budget)
         self._pending: deque[StageCase] = deque()
         self._lost: list[StageCase] = []
@@ -67,6 +77,9 @@ class StageRunner:
         self._other_releases: tuple[OtherReleaseRun, ...] = ()
         self._unrepeatable_count = 0
         self._stop_reason = ""
+        self._base_differences: dict[Case, str] = {}
+        """The reason why each failed run of a pull request is new, or "" if it is inherited."""
+        self._has_ended_early = False
 
     @property
     def all_runs(self) -> Sequence[StageRun]:
@@ -76,6 +89,11 @@ class StageRunner:
     def counted_runs(self) -> list[StageRun]:
         """The runs that are not exempt."""
         return [run for run in self._runs if not self._get_exemption(run)]
+
+    @property
+    def _deciding_runs(self) -> list[StageRun]:
+        """The runs that are neither exempt nor inherited."""
+        return [run for run in self.counted_runs if not self._is_inherited(run)]
 
     @property
     def is_healthy_without_faults(self) -> bool:
@@ -94,6 +112,9 @@ class StageRunner:
         the first phase always finishes, because it shows which releases and hazards are affected. If it passes, the
         cases ``other_releases`` follow, which cannot fail the gate.
         """
+        if self._settings.pull_request is not None:
+            self._run_pull_request(run, other_releases, self._settings.pull_request)
+            return
         for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
             summaries = iter(run(map(self._submit, phase)))
             decisions = map(self._add_result, summaries)
@@ -110,6 +131,53 @@ class StageRunner:
                 self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
         if not all(self._is_complete(stage) for stage in self._stages):
             self._stop_reason = self._describe_limit()
+
+    def _run_pull_request(
+        self,
+        run: Callable[[Iterator[Case]], Iterable[RunSummary]],
+        other_releases: Sequence[Case],
+        pull_request: PullRequest,
+    ) -> None:
+        """Run whole phases, so that the results do not depend on the time or on the number of workers."""
+        schedule, uses_fixed_list = self._schedule, self._settings.uses_fixed_list
+        generate_phases = schedule.generate_fixed_phases if uses_fixed_list else schedule.generate_phases
+        for index, phase in enumerate(generate_phases(self._covered)):
+            for summary in run(map(self._submit, phase)):
+                self._add_result(summary)
+            self._lost += [*self._pending, *islice(phase, 1)]  # After a timeout, `run` takes no further cases.
+            self._pending.clear()
+            self._compare_with_base()
+            if self._lost:
+                self._stop_reason = self._describe_limit()
+                return
+            if index > 0:
+                continue
+            # An inherited or approved failure does not end the gate, because the faults may reveal a new bug.
+            if _select_failed(self._deciding_runs) and not pull_request.has_approved_failures:
+                self._has_ended_early = True
+                return
+            if other_releases:
+                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
+        if not uses_fixed_list and not all(map(self._is_complete, self._stages)):
+            self._stop_reason = self._describe_limit()
+
+    def _compare_with_base(self) -> None:
+        failed = [run for run in _select_failed(self.counted_runs) if run[2].case not in self._base_differences]
+        if self._base is None or not failed:
+            return
+        self._base_differences |= self._base.classify_failures(
+            [summary for _, _, summary in failed],
+            [summary for _, _, summary in self._runs],
+            partial(self._settings.is_expired, self._started_at),
+        )
+        for stage, variant, summary in failed:
+            # Without the base's run, a slow runner would block a failure that a fast runner inherits.
+            if summary.case not in self._base_differences:
+                self._runs.remove((stage, variant, summary))
+                self._lost.append(StageCase(stage, variant, summary.case))
+
+    def _is_inherited(self, run: StageRun) -> bool:
+        return self._base_differences.get(run[2].case) == ""
 
     def _submit(self, stage_case: StageCase) -> Case:
         self._pending.append(stage_case)
@@ -158,7 +226,7 @@ class StageRunner:
         repeated: set[Case] = set()
         with suppress(Halted):
             while not self._settings.should_stop():
-                reported = (failure.shortest_run for failure in group_failures(self.counted_runs))
+                reported = (failure.shortest_run for failure in group_failures(self._deciding_runs))
                 forked = next((item for item in reported if item.case.hits and item.case not in repeated), None)
                 if forked is None:
                     return
@@ -186,6 +254,8 @@ class StageRunner:
         if self._settings.should_stop():
             return 1.0
         budget, runs = self._settings.budget, self._settings.runs
+        if self._settings.pull_request is not None:
+            budget = None  # The time must not select the cases.
         used_time = (self._settings.clock() - self._started_at) / budget if budget else 0.0
         return max(used_time, started_runs / runs if runs else 0.0)
 
@@ -196,7 +266,29 @@ class StageRunner:
         void = sum(summary.verdict is Verdict.VOID for _, _, summary in runs)
         is_complete = self._is_complete(stage)
         cpu = sum(summary.cpu for _, _, summary in runs)
-        return StageResult(stage.name, stage.words, len(runs), failed, void, is_complete, cpu, exempt)
+        inherited = sum(self._is_inherited(run) and is_failed_run(run[2], run[1]) for run in runs)
+        return StageResult(stage.name, stage.words, len(runs), failed, void, is_complete, cpu, exempt, inherited)
+
+    def _group_failures(self, runs: Iterable[StageRun]) -> tuple[FailureMode, ...]:
+        return tuple(
+            replace(failure, base_difference=self._base_differences.get(failure.shortest_run.case, ""))
+            for failure in group_failures(list(runs))
+        )
+
+    def _summarize_pull_request(self) -> PullRequestResult | None:
+        if self._settings.pull_request is None:
+            return None
+        cases = [
+            (stage, str(variant), [*map(str, run.case.hits)], run.case.seed, run.case.pace)
+            for stage, variant, run in self._runs
+        ]
+        return PullRequestResult(
+            cases_digest=hashlib.sha256(repr(cases).encode()).hexdigest()[:16],
+            uses_fixed_list=self._settings.uses_fixed_list,
+            has_missing_runs=bool(self._lost),
+            has_ended_early=self._has_ended_early,
+            has_lost_writes=any(has_lost_writes(summary) for _, _, summary in self.counted_runs),
+        )
 
     def _group_exempt_runs(self) -> Iterator[FailureMode]:
         """Yield the exempt runs, grouped by failure and by reason. Runs that end without quorum come first."""
@@ -209,7 +301,9 @@ class StageRunner:
 
     def result(self, subject: Subject, digest: str) -> GateResult:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
-        runs, counted = self._runs, self.counted_runs
+        runs, counted, deciding = self._runs, self.counted_runs, self._deciding_runs
+        longest = find_long_stall(deciding)
+        stalls = self._group_failures(convert_stall_to_failure(run) for run in deciding if run[1:] == longest)
         handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
@@ -225,14 +319,17 @@ class StageRunner:
             other_releases=self._other_releases,
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
-            failures=tuple(group_failures(counted)),
+            failures=self._group_failures(deciding),
+            inherited_failures=self._group_failures(map(convert_stall_to_failure, filter(self._is_inherited, runs))),
+            pull_request=self._summarize_pull_request(),
             tolerated_failures=tuple(self._group_exempt_runs()),
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
             incomplete_reason=INTERRUPTED if self._settings.should_stop() else self._stop_reason,
             strict=self._settings.strict,
-            long_stall_description=describe_long_stall(runs),
-            long_stall_case=longest[1].case if (longest := find_long_stall(runs)) else None,
+            long_stall_description=describe_long_stall(deciding),
+            long_stall=stalls[0] if stalls else None,
+            long_stall_case=longest[1].case if longest else None,
             min_coverage=self._settings.min_coverage,
             unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(self._covered), combinations),
@@ -240,3 +337,8 @@ class StageRunner:
             handover_runs=len(handovers),
             skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
         )
+
+
+def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:
+    """Return the runs that failed or exceeded the limit on write stalls."""
+    return [run for run in runs if is_failed_run(run[2], run[1]) or has_unaccepted_stall(run[2])]

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 
 from harness.addons.gate import stages as all_stages
+from harness.addons.gate._baselines.base_runs import BaseRuns
 from harness.addons.gate._baselines.compare import (
     add_baseline_runs,
     compare_steps_by_cluster,
@@ -29,7 +30,6 @@ from harness.addons.gate.result import (
     MAX_DETAILED_FAILURES,
     FailureMode,
     GateResult,
-    find_long_stall,
 )
 from harness.addons.gate.runbook_names import RunbookNames
 from harness.addons.gate.subject import Subject
@@ -45,7 +45,6 @@ from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal._waiver import find_waived_steps
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
-from harness.runner._explain import remedies
 from harness.util.signals import Halted, allow_interruption
 from harness.util.tagged_text import find_tag
 
@@ -77,7 +76,7 @@ def _gate_plan(
     subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
 ) -> GateResult:
     started_at = settings.clock()
-    candidates = list_candidate_profiles((*settings.profiles, *settings.other_profiles))
+    candidates = list_candidate_profiles(settings.all_profiles)
     deciding = select_export_profiles(subject, settings.profiles, candidates)
     others = select_export_profiles(subject, settings.other_profiles, candidates)
     others = tuple(profile for profile in others if profile not in deciding)
@@ -85,10 +84,13 @@ def _gate_plan(
     applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
     changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
+    if settings.pull_request is not None:
+        changed_steps = {}  # The cases must not depend on the base.
+    base = None if baseline is None else BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
     stages = all_stages.build_plan_stages(
         subject, applicable, settings.corpus, settings.profiles, changed_steps, settings.selection
     )
-    runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb))
+    runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb), base=base)
     if subject.verb != PlanVerb.RECOVER:
         should_stop, pool = partial(settings.is_expired, started_at), settings.pool
         on_others = [replace(applicable[0], versions=versions) for versions in others]
@@ -100,13 +102,12 @@ def _gate_plan(
         )
         runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
-    if baseline is not None:
-        run_baseline = make_baseline_runner(baseline)
-        add_baseline_runs(result, runs.counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
+    if base is not None:
+        add_baseline_runs(result, runs.counted_runs, base.baseline, base, settings.jobs, settings.should_stop)
     counted = []
     for failure in name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)
-        counted.append(add_step_locations(subject, replace(explained, line=_find_cause_line(subject, explained))))
+        counted.append(_locate_failure(subject, explained))
     counted[: settings.max_real_replays] = [
         replay_on_real_servers(worst, settings, worst.shortest_run.case)
         for worst in counted[: settings.max_real_replays]
@@ -122,6 +123,7 @@ def _gate_plan(
         own = [describe_for_python(finding, steps) for finding in own]
         compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
     findings = dict.fromkeys([*result.rate_findings(own), *compared])
+    long_stall = result.long_stall and _describe_in_user_terms(subject, result.long_stall)
     return replace(
         result,
         findings=tuple(map(names.rename_in_finding, findings)),
@@ -131,7 +133,9 @@ def _gate_plan(
         failures=failures,
         exposures=find_exposures(runs.all_runs),
         waived_steps=_find_waived_steps(subject, applicable),
-        long_stall_explanation=_explain_long_stall(subject, runs.all_runs),
+        long_stall=long_stall,
+        long_stall_explanation=long_stall.shortest_run.explanation if long_stall else None,
+        inherited_failures=tuple(_describe_in_user_terms(subject, failure) for failure in result.inherited_failures),
     )
 
 
@@ -143,16 +147,13 @@ def _find_waived_steps(subject: Subject, variants: Sequence[ClusterVariant]) -> 
     return ()
 
 
-def _explain_long_stall(subject: Subject, runs: Sequence[StageRun]) -> Explanation | None:
-    """Return the explanation of the longest stall above the limit, with the lines and node names of the user's file."""
-    if (longest := find_long_stall(runs)) is None:
-        return None
-    variant, summary = longest
-    explanation = summary.stall_explanation
-    if explanation is not None and not explanation.fix:
-        explanation = replace(explanation, fix=remedies.SHORTEN_STALL.text)
-    stall = FailureMode(summary.verdict, "", 1, (), 1, variant, replace(summary, explanation=explanation))
-    return _rename_nodes(subject, add_step_locations(subject, stall), record=False).shortest_run.explanation
+def _locate_failure(subject: Subject, failure: FailureMode) -> FailureMode:
+    return add_step_locations(subject, replace(failure, line=_find_cause_line(subject, failure)))
+
+
+def _describe_in_user_terms(subject: Subject, failure: FailureMode) -> FailureMode:
+    """Return ``failure`` with the lines and node names of the user's file."""
+    return _rename_nodes(subject, _locate_failure(subject, failure), record=False)
 
 
 def name_ovs_bugs(

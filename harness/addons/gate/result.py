@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.addons.gate._cases.other_releases import OtherReleaseRun
 from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
@@ -18,6 +18,7 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster._ovs_restart.counting import SwitchRestarts, find_worst_restarts
 from harness.cluster._runs.explanation import Explanation
+from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.rehearsal._fault_free_rules import has_unaccepted_stall
@@ -28,6 +29,7 @@ from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import MAX_STALL_SECONDS as MAX_STALL_SECONDS  # noqa: PLC0414
+from harness.runner._explain import remedies
 from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 
@@ -86,6 +88,8 @@ class FailureMode:
     ovs_bug: str = ""
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
     affected_releases: tuple[str, ...] = ()
+    base_difference: str = ""
+    """The reason why a pull request does not inherit the shortest run from its base, or ""."""
 
     @property
     def is_confirmed(self) -> bool:
@@ -110,6 +114,27 @@ class StageResult:
     is_complete: bool
     cpu_seconds: float
     exempt_runs: int = 0
+    inherited_runs: int = 0
+    """The number of ``failed_runs`` that a pull request inherits from its base."""
+
+
+@dataclass(frozen=True, slots=True)
+class PullRequestResult:
+    """The facts that only ``--pull-request`` needs.
+
+    Attributes:
+        cases_digest: A fingerprint of the cases that ran.
+        uses_fixed_list: Whether the standard list was selected, instead of a number of runs or all cases.
+        has_missing_runs: Whether a case or its run on the base has no result, for example after a timeout.
+        has_ended_early: Whether a new failure without a fault ended the gate.
+        has_lost_writes: Whether a run that is not exempt lost writes.
+    """
+
+    cases_digest: str
+    uses_fixed_list: bool
+    has_missing_runs: bool
+    has_ended_early: bool
+    has_lost_writes: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -217,6 +242,13 @@ class GateResult:
     """The check of the interpreter against real bash, or None if the interpreter did not run a shell script."""
     has_changed_addresses: bool = False
     """Whether the member addresses differ from the baseline's. Both labs take them from the files, so a typo passes."""
+    long_stall: FailureMode | None = None
+    """The stall that ``long_stall_description`` describes, in the form of a failure."""
+    pull_request: PullRequestResult | None = None
+    inherited_failures: tuple[FailureMode, ...] = ()
+    """The failures that the base of a pull request has too. They are not included in ``failures``."""
+    approved_failures: tuple[FailureMode, ...] = ()
+    """The new failures that ``approval`` accepts. They are not included in ``failures``."""
 
     @property
     def is_sample(self) -> bool:
@@ -244,6 +276,8 @@ class GateResult:
 
         The levels distinguish whether all planned runs were done, at least each fault type at each step, or less.
         """
+        if self.pull_request is not None and self.pull_request.uses_fixed_list:
+            return coverage_extent(*self.coverage, "the list for pull requests has ended")
         return coverage_extent(*self.coverage, self.incomplete_reason)
 
     @property
@@ -306,6 +340,8 @@ class GateResult:
             )
         if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
+        if self.pull_request is not None and self.pull_request.has_missing_runs:
+            return f"not every case ran, because {self.incomplete_reason}"
         return self._describe_insufficient_runs()
 
     def _describe_insufficient_runs(self) -> str:
@@ -415,6 +451,16 @@ def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) 
         f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
         f"{select_stall_limit(longest[1].case.max_stall):g} s){backoff} on {shape.description}"
     )
+
+
+def convert_stall_to_failure(run: tuple[str, ClusterVariant, RunSummary]) -> tuple[str, ClusterVariant, RunSummary]:
+    """Return a plan's ``run`` as a stuck run if it exceeds the limit on stalls. A script's run already is one."""
+    stage, variant, summary = run
+    if summary.stall_explanation is None or not has_unaccepted_stall(summary):
+        return run
+    explanation = replace(summary.stall_explanation, fix=summary.stall_explanation.fix or remedies.SHORTEN_STALL.text)
+    reason = with_symptom(f"L2: {explanation.problem}", "write stall")
+    return stage, variant, replace(summary, verdict=Verdict.STUCK, reasons=(reason,), explanation=explanation)
 
 
 def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> GateMetrics:

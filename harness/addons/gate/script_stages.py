@@ -13,16 +13,16 @@ from pathlib import Path
 
 from harness.addons.gate import corpus_stage
 from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate._baselines.base_runs import BaseRuns
 from harness.addons.gate._baselines.compare import (
-    BaselineRunner,
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
-from harness.addons.gate._baselines.script import ProgramBaseline
+from harness.addons.gate._baselines.script import ProgramBaseline, RunbookBaseline
 from harness.addons.gate._baselines.step_changes import StepChanges
-from harness.addons.gate._cases.fault_order import describe_script_sites, order_faults
+from harness.addons.gate._cases.fault_order import Priority, describe_script_sites, order_faults
 from harness.addons.gate._cases.hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate._exposure import find_exposures
 from harness.addons.gate._not_simulated import drop_executed_lines
@@ -103,7 +103,10 @@ def gate_program(
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
     run_baseline = None
     if baseline is not None:
-        run_baseline = ProgramBaseline(baseline, first_case, settings.should_stop, way=script.way)
+        run_baseline = ProgramBaseline(
+            baseline, first_case, settings.should_stop, find_run=runner.find_run, way=script.way
+        )
+        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
     faults = partial(runner.generate_fault_cases, [first], difference.changed_steps)
     result = runner.run_stages(
@@ -116,8 +119,8 @@ def gate_program(
         return result
     if not hazards:
         result.untested_hazards_reason = explain_untested_hazards(first.variant)
-    if baseline is not None and run_baseline is not None:
-        runner.compare_with(baseline, run_baseline, result, difference)
+    runner.compare_with_base(result, difference)
+    if run_baseline is not None:
         result.has_changed_addresses = run_baseline.has_other_addresses(first_case)
     lint_findings = lint_script_run(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
@@ -198,6 +201,11 @@ def gate_runbook(
     changes = compare_steps_by_cluster(subject, baseline, shapes) if baseline is not None else {}
     fault_free = [StageCase("calm", shape, _to_script_case(subject.case(shape))) for shape in shapes]
     runner = _ScriptRunner(subject, script, fault_free[0].case, settings, notify)
+    if baseline is not None:
+        run_baseline = (
+            make_baseline_runner(baseline) if baseline.is_plan else RunbookBaseline(baseline, runner.find_run)
+        )
+        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
     lines = [written.line for written in subject.to_runbook(shapes[0])[0].steps]
     changed = [
         runner.change_at(PlannedFault(step, Position.DURING, ""), lines)
@@ -248,8 +256,7 @@ def gate_runbook(
     result = runner.run_stages(on_progress, [_to_script_case(subject.case(shape)) for shape in on_others], *stages)
     result.findings = (*result.rate_findings(subject.findings(shapes[0])), *result.findings)
     result.skipped_variants = (*skipped_releases, *skipped)
-    if baseline is not None:
-        runner.compare_with(baseline, make_baseline_runner(baseline), result, merge_step_changes(changes.values()))
+    runner.compare_with_base(result, merge_step_changes(changes.values()))
     if runner.first.code == 0 and not runner.first.refused:
         with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
             as_is.require_lab_dependencies(subject, runner.first)
@@ -287,6 +294,16 @@ class _ScriptRunner:
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._counted_runs: list[StageRun] = []
+        self._uncounted_results: dict[Case, ScriptRun] = {}
+        self.base: BaseRuns | None = None
+
+    def find_run(self, case: Case) -> ScriptRun:
+        """Return the run of ``case``. Run it now if it belongs to another shard."""
+        if case in self._results:
+            return self._results[case]
+        if case not in self._uncounted_results:
+            self._uncounted_results[case] = self.script.run(case, self._settings.should_stop)
+        return self._uncounted_results[case]
 
     def generate_fault_cases(
         self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
@@ -296,6 +313,8 @@ class _ScriptRunner:
         The clusters are taken from ``fault_free_cases``. If several have the same size, the cases rotate among them.
         ``changed`` has the numbers of the changes that differ from the baseline, which are tested first.
         """
+        if self._settings.pull_request is not None:
+            changed = ()  # The cases must not depend on the base.
         changes, sizes = (
             len(self.first.changes),
             dict.fromkeys(stage_case.variant.members for stage_case in fault_free_cases),
@@ -327,25 +346,38 @@ class _ScriptRunner:
                 else:
                     node = case.spec.node_names()[first.case.spec.node_names().index(hit.node) % variant.members]
                     case = replace(case, hits=(PlannedFault(hit.step, Position.DURING, hit.trouble, node),))
-                yield StageCase("faults", variant, case, count, hit.step in changed, hit in opening)
+                yield StageCase(
+                    "faults",
+                    variant,
+                    case,
+                    fault_step_combinations=count,
+                    is_at_changed_step=hit.step in changed,
+                    is_opening=hit in opening,
+                    is_revealing=ordered[hit] is not Priority.OTHER,
+                )
 
-    def compare_with(
-        self, baseline: Subject, run_baseline: BaselineRunner, result: GateResult, difference: StepChanges
-    ) -> None:
-        """Add the comparison with ``baseline`` to ``result``. Call this after :meth:`run_stages`."""
-        settings = self._settings
-        add_baseline_runs(result, self._counted_runs, baseline, run_baseline, settings.jobs, settings.should_stop)
+    def compare_with_base(self, result: GateResult, difference: StepChanges) -> None:
+        """Add the comparison with the baseline, if any, to ``result``. Call this after :meth:`run_stages`."""
+        settings, base = self._settings, self.base
+        if base is None:
+            return
+        add_baseline_runs(result, self._counted_runs, base.baseline, base, settings.jobs, settings.should_stop)
         result.step_changes = difference.lines
         result.findings = tuple(dict.fromkeys([*result.findings, *difference.findings]))
 
     def add_branch_findings(self, result: GateResult, spec: ClusterSpec | None) -> None:
-        """Check the script's commands that no run executed, and add the findings to ``result`` unless it has failed.
+        """Check the script's commands that no run executed, and add the findings to ``result`` if it can still pass.
 
         To reach these commands, the script is run on broken variants of the cluster ``spec``. Pass None if the file
         cannot be run as written.
         """
         subject, runs = self._subject, [self.first, *self._results.values()]
-        if result.verdict != FAILED and self.first.misled == inf and not self._settings.should_stop():
+        can_be_approved = result.pull_request is not None and not result.pull_request.has_ended_early
+        if (
+            (result.verdict != FAILED or can_be_approved)
+            and self.first.misled == inf
+            and not self._settings.should_stop()
+        ):
             script, should_stop = self.script, self._settings.should_stop
             report = check_branches(
                 script.path, subject.data, script.arguments, runs, spec, should_stop, way=script.way
@@ -393,7 +425,7 @@ class _ScriptRunner:
         The first test case must be the one that the constructor ran, because its result is reused.
         """
         subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop, self._may_leave_incomplete)
-        runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions)
+        runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions, base=self.base)
         runs.run_cases(self._summaries, other_releases)
         self._counted_runs = runs.counted_runs
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
@@ -410,6 +442,7 @@ class _ScriptRunner:
             failures=tuple(
                 map(self._with_cause, name_ovs_bugs(result.failures, self._run, self._settings.should_stop))
             ),
+            inherited_failures=tuple(map(self._with_cause, result.inherited_failures)),
             stub_advice=suggest_stubs(name for outcome in outcomes for name in outcome.missing_programs),
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"

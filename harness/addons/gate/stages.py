@@ -55,7 +55,8 @@ class StageCase:
 
     ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
     ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline. ``is_opening`` is
-    true if the case runs before the stages take their turns.
+    true if the case runs before the stages take their turns. ``is_revealing`` is true if the fault belongs to a group
+    that runs first, because it often exposes a bug.
     """
 
     stage: str
@@ -64,6 +65,7 @@ class StageCase:
     fault_step_combinations: int = 0
     is_at_changed_step: bool = False
     is_opening: bool = False
+    is_revealing: bool = False
 
     @property
     def combination(self) -> Combination:
@@ -195,7 +197,7 @@ def generate_single_fault_cases(
     for priority, stage_case in order_cases(variants[0]) if variants else ():
         if priority is not Priority.OTHER:
             covered.add(stage_case.combination)
-            yield replace(stage_case, is_opening=priority <= Priority.INTERRUPTION)
+            yield replace(stage_case, is_opening=priority <= Priority.INTERRUPTION, is_revealing=True)
     yield from round_robin(generate_remaining, variants, _CASES_PER_TURN)
 
 

@@ -12,9 +12,15 @@ from pathlib import Path
 import click
 
 from harness.addons.gate import corpus_stage, program_result
-from harness.addons.gate._baselines.approvals import APPROVALS_FILE, apply_approvals, parse_approvals
+from harness.addons.gate._baselines.approvals import (
+    APPROVALS_FILE,
+    PullRequestApproval,
+    apply_approvals,
+    parse_approvals,
+)
 from harness.addons.gate._cases.selection import CaseSelection, Shard
-from harness.addons.gate._config import CONFIG_FILE
+from harness.addons.gate._config import CONFIG_FILE, GateConfig
+from harness.addons.gate._settings import PullRequest
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult
@@ -40,7 +46,7 @@ from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
-from harness.cli.inputs._changed_settings import ChangedSettings
+from harness.cli.inputs._changed_settings import ChangedSettings, has_changed_settings
 from harness.cli.inputs._gate_input import GateInput, build_program, load_input, load_subjects
 from harness.cli.inputs._paths import is_existing_input
 from harness.cli.inputs.changed_files import select_procedures
@@ -77,7 +83,7 @@ from harness.util.signals import stop_on_signals
 DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "600s"
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 
-_SELECTION_OPTIONS = ("faults", "shard", "dask")
+_SELECTION_OPTIONS = ("faults", "shard", "dask", "pull_request")
 _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
 
 
@@ -89,6 +95,12 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     metavar="BASE",
     help="Compare the steps and the runs with this runbook or procedure, and fail if the result is worse. "
     f"To accept an intended difference, add the digest that the gate prints to ./{APPROVALS_FILE}.",
+)
+@click.option(
+    "--pull-request",
+    is_flag=True,
+    help="Run a fixed list of cases, and fail only for failures that BASE does not have and that are not approved. "
+    "--time-budget is then only a timeout.",
 )
 @click.option(
     "--node", default="", metavar="NAME", help="The target node, for a runbook written for a specific cluster."
@@ -133,7 +145,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     "--time-budget",
     metavar="60s|all",
     help=f"Simulation time limit for each runbook, plan or procedure. Default: {DEFAULT_BUDGET}; "
-    f"{DEFAULT_MUTANTS_BUDGET} with --mutants; no limit with --runs.",
+    f"{DEFAULT_MUTANTS_BUDGET} with --mutants; no limit with --runs or --pull-request.",
 )
 @click.option(
     "--share-budget", is_flag=True, help="Divide --time-budget equally among all runbooks, plans and procedures."
@@ -263,13 +275,16 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap
     sandbox. Without one, they are only analyzed.
 
+    With --pull-request, the cases do not depend on the time, and each failed case is repeated on BASE. A failure that
+    BASE has too is a warning, unless it loses writes.
+
     With --mutants, the gate injects one bug at a time, and counts the mutants that it fails in a short test. Add
     --against to measure it with a baseline. --runs N samples N mutants. The exit code is 1 if the gate fails fewer than
     95% of the non-equivalent mutants, which is usual without a baseline.
 
     Exit codes: 0 passed within the time budget, 1 failed (a failed run, an unreadable line, or worse than BASE),
-    2 invalid input, 7 inconclusive (too few runs for a verdict or for --at-least, no effective fault, a failure that
-    did not repeat, or a change to the cluster that was not simulated), 130 interrupted.
+    2 invalid input, 7 inconclusive (too few runs for a verdict or for --at-least, a timeout with --pull-request, no
+    effective fault, a failure that did not repeat, or a change to the cluster that was not simulated), 130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     if context.params["lists_cluster_files"]:
@@ -282,14 +297,15 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if not subjects and options.controller is None:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
     if search_root is not None:
-        context.exit(_print_affected(subjects, search_root, context.params["base_directory"], options))
+        context.exit(_print_affected(subjects, search_root, options.base_directory, options))
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
     options = replace(options, froms=(*options.froms, *cluster_files), arguments=context.meta[programs.ARGUMENTS])
     if options.controller is not None:
         options.reject_options("--controller", "max_stall", "stub")
     elif options.fault:
         raise BadInput("--fault has no effect without --controller", todo="to select fault types, use --faults")
-    resolve = OptionResolver(options, load_gate_config(options)).resolve
+    config = load_gate_config(options)
+    resolve = OptionResolver(options, config).resolve
     if options.controller is not None:
         context.exit(_run_controller(options.controller, subjects, resolve("")))
     if options.as_is:
@@ -298,7 +314,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     settings = _build_settings(options)
     if options.mutants:
         context.exit(run_mutation_tests(subjects, options, settings, resolve))
-    context.exit(_run_gates([_load_job(name, resolve(name)) for name in subjects], options, settings))
+    context.exit(_run_gates([_load_job(name, resolve(name)) for name in subjects], options, settings, config=config))
 
 
 def _print_affected(changed: Sequence[str], root: Path, base: Path | None, options: GateOptions) -> ExitCode:
@@ -329,6 +345,7 @@ def _print_affected(changed: Sequence[str], root: Path, base: Path | None, optio
 class _Job:
     """One argument of the gate with its own options. The baseline gets the same arguments, stubs and cluster."""
 
+    name: str
     gated: GateInput
     baseline: GateInput | None
     options: GateOptions
@@ -341,15 +358,15 @@ def _load_job(name: str, options: GateOptions) -> _Job:
         gated = load_input(name, options)
         gated.check_size(options.members)
         if options.base is None:
-            return _Job(gated, None, options, stubs)
+            return _Job(name, gated, None, options, stubs)
         baseline = load_input(options.base, replace(options, verb=options.verb or "all"))
     if baseline.rejected is not None:
         why = baseline.rejected.not_run_reason
         raise BadInput(f"cannot compare with {options.base}", why=why, todo="use another --against")
-    return _Job(gated, baseline, options, stubs)
+    return _Job(name, gated, baseline, options, stubs)
 
 
-def _run_gates(jobs: Sequence[_Job], options: GateOptions, settings: GateSettings) -> ExitCode:
+def _run_gates(jobs: Sequence[_Job], options: GateOptions, settings: GateSettings, *, config: GateConfig) -> ExitCode:
     # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
     approvals = parse_approvals(read_bytes(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
     if options.share_budget and settings.budget is not None:
@@ -359,6 +376,14 @@ def _run_gates(jobs: Sequence[_Job], options: GateOptions, settings: GateSetting
     with connect_workers(options.dask) if options.dask else nullcontext() as pool, stop_on_signals() as stop:
         for job in jobs:
             selected = replace(_with_releases(settings, job.options), should_stop=stop, pool=pool)
+            if options.pull_request:
+                base = options.base_directory
+                has_changed = base is not None and has_changed_settings(
+                    job.name, config, base, cluster_files=options.froms
+                )
+                selected = replace(
+                    selected, pull_request=PullRequest(approvals, base, has_changed_settings=has_changed)
+                )
             with use_stubs(job.stubs):
                 results += _approve(job.gated.run_gate(selected, job.baseline), job.baseline, selected, approvals)
             if stop.signal_received:
@@ -380,11 +405,14 @@ def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
 
 def _build_settings(options: GateOptions) -> GateSettings:
     directory = options.corpus or corpus_stage.find_default_corpus()
+    if options.mutants:
+        default_budget = DEFAULT_MUTANTS_BUDGET
+    elif options.runs or options.pull_request:
+        default_budget = "all"  # These options select the cases, and a busy machine must not reduce them.
+    else:
+        default_budget = DEFAULT_BUDGET
     return GateSettings(
-        # Except with --mutants, --runs disables the default time budget, so a busy machine does not reduce coverage.
-        budget=options.budget_seconds(
-            DEFAULT_MUTANTS_BUDGET if options.mutants else "all" if options.runs else DEFAULT_BUDGET
-        ),
+        budget=options.budget_seconds(default_budget),
         is_budget_strict=bool(options.time_budget),
         runs=options.runs,
         jobs=options.jobs or os.cpu_count() or 1,
@@ -405,11 +433,14 @@ def _build_selection(options: GateOptions) -> CaseSelection:
 def _approve(
     results: Sequence[GateResult], baseline: GateInput | None, settings: GateSettings, approvals: Mapping[str, str]
 ) -> Iterator[GateResult]:
-    """Yield ``results``, with ``approvals`` applied to those that were compared with ``baseline``."""
-    profiles = (*settings.profiles, *settings.other_profiles)  # Stored approvals cover the plans for all of these.
+    """Yield ``results`` with ``approvals`` applied. Only a pull request can be approved without a baseline."""
     for result in results:
-        if baseline is not None and result.baseline_name:
-            yield apply_approvals(result, baseline.select_baseline(result.subject), profiles, approvals)
+        compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
+        if settings.pull_request is not None and result.verdict == FAILED:
+            yield PullRequestApproval(result.subject, compared, settings).apply(result)
+        elif compared is not None:
+            # Stored approvals cover the plans for the other releases too.
+            yield apply_approvals(result, compared, settings.all_profiles, approvals)
         else:
             yield result
 

@@ -11,6 +11,7 @@ from itertools import product
 from pathlib import Path
 
 from harness.addons.gate import engine as judge
+from harness.addons.gate._baselines.approvals import PullRequestApproval
 from harness.addons.gate._baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate._baselines.error import UnusableBaseline
 from harness.addons.gate._config import CONFIG_FILE
@@ -277,6 +278,10 @@ def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
 
 def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | None = None) -> GateResult:
     baseline = against.select_baseline(subject) if against is not None else None
+    if settings.pull_request is not None and settings.pull_request.approvals:
+        gated = _to_recovery_script(subject) if subject.verb == PlanVerb.RECOVER and not subject.is_plan else subject
+        is_approved = PullRequestApproval(gated, baseline, settings).covers_fault_free_failures
+        settings = replace(settings, pull_request=replace(settings.pull_request, has_approved_failures=is_approved))
     last_report = started = time.monotonic()
     settings = replace(settings, on_first_failure=lambda number, run: print_message(format_first_failure(number, run)))
     with status_line(f"gating {subject.label}") as show:
@@ -313,6 +318,9 @@ def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> s
         limits.append(f"{settings.budget:g} s")
     labels = ", ".join(subject.label for subject in subjects)
     each = " for each" if len(subjects) > 1 else ""
+    if settings.uses_fixed_list:
+        timeout = f", with a timeout of {settings.budget:g} s{each}" if settings.budget is not None else ""
+        return f"gating {labels}: the fixed list of cases{timeout}"
     return f"gating {labels}: the budget is {' or '.join(limits) or 'unlimited'}{each}"
 
 

@@ -72,6 +72,9 @@ class GateOptions(OptionGroup):
     """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
     down: str | None = None
     """The member that is down from the start, according to the procedure's table."""
+    pull_request: bool = False
+    base_directory: Path | None = None
+    """A copy of the current directory from the base commit, which ci/gate.sh provides."""
 
     @property
     def program_lab(self) -> ClusterSpec:

@@ -247,11 +247,13 @@ echo "$*"
 """A replacement for ``ovnswap`` that lists three procedures, and prints the arguments of each gate."""
 
 
-def run_with_recording_gate(repository: Path, *options: str) -> subprocess.CompletedProcess[str]:
+def run_with_recording_gate(
+    repository: Path, *options: str, base: str = "origin/main"
+) -> subprocess.CompletedProcess[str]:
     write_files(repository, {"plan.md": "changed"})
     (repository.parent / "gate").write_text(RECORDING_GATE, encoding="utf-8")
     env = {**os.environ, "OVNSWAP_COMMAND": "sh ../gate"}
-    command = ["ci/gate.sh", "origin/main", "runbooks", *options]
+    command = ["ci/gate.sh", base, "runbooks", *options]
     return subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, timeout=60, check=False)
 
 
@@ -259,12 +261,38 @@ def run_with_recording_gate(repository: Path, *options: str) -> subprocess.Compl
     ("options", "total"),
     [(("--time-budget", "1.5h"), 5400), (("--time-budget=50m",), 3000), (("--time-budget", "0900"), 900)],
 )
-def test_script_divides_time_budget_among_subjects(repository: Path, options: tuple[str, ...], total: int) -> None:
+def test_script_gives_each_subject_remaining_time_of_job(
+    repository: Path, options: tuple[str, ...], total: int
+) -> None:
     calls = run_with_recording_gate(repository, *options, "--strict", "--", "--time-budget").stdout.splitlines()
-    pattern = r"gate .* --time-budget (\d+)s --share-budget --strict -- --time-budget"
+    pattern = r"gate .* --pull-request .* --time-budget (\d+)s --strict -- --time-budget"
     budgets = [int(match[1]) for call in calls if (match := re.fullmatch(pattern, call))]
-    assert len(budgets) == 3
-    assert 0.9 * total <= sum(budgets) <= total
+    assert budgets == pytest.approx([total] * 3, rel=0.1)
+
+
+def test_search_divides_remaining_time_among_subjects(repository: Path) -> None:
+    output = run_with_recording_gate(repository, "--time-budget", "1h", base="--search").stdout
+    budgets = list(map(int, re.findall(r"--share-budget --time-budget (\d+)s", output)))
+    assert budgets == pytest.approx([1200, 1800, 3600], rel=0.1)
+    assert "--pull-request" not in output
+
+
+def test_script_ignores_commits_that_base_got_after_branch(repository: Path) -> None:
+    git(repository, "checkout", "-q", "main")
+    write_files(repository, {"plan.md": "improved"})
+    git(repository, "commit", "-qam", "later")
+    git(repository, "update-ref", "refs/remotes/origin/main", "HEAD")
+    git(repository, "checkout", "-q", "change")
+    assert run_gate_step(repository).returncode == 0
+    assert not (repository / "gate-report").exists()
+
+
+def test_script_asks_for_history_without_merge_base(repository: Path) -> None:
+    git(repository, "checkout", "-q", "--orphan", "unrelated")
+    git(repository, "commit", "-qm", "unrelated")
+    process = run_gate_step(repository)
+    assert process.returncode == 2
+    assert "--unshallow" in process.stderr
 
 
 @pytest.mark.parametrize("value", ["soon", "0s", ""])

@@ -1,8 +1,8 @@
 """Compare a procedure with its baseline (``--against``): first their steps, then their runs of the same cases.
 
-The baseline does not go through the gate's stages. The metrics come from fault-free runs, and any other failed run
-fails the gate regardless of the baseline. So the baseline only repeats the procedure's ``calm`` stage and the failures
-that the report shows.
+The baseline does not go through the gate's stages. The metrics come from fault-free runs, so the baseline only repeats
+the procedure's ``calm`` stage and the failures that the report shows. For a pull request, ``base_runs.py`` also repeats
+every other failed run.
 """
 
 from __future__ import annotations
@@ -12,17 +12,18 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from harness.addons.gate._baselines.error import UnusableBaseline
+from harness.addons.gate._baselines.fault_mapping import group_cases, map_faults
 from harness.addons.gate._baselines.step_changes import StepChanges, compare_steps
 from harness.addons.gate._exemptions import PlanExemptions
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import compare_with_baseline
-from harness.addons.gate.corpus_stage import translate_fault
 from harness.addons.gate.result import MAX_DETAILED_FAILURES, GateMetrics, GateResult, compute_metrics, is_failed_run
 from harness.addons.gate.stages import READING_SECONDS
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
+from harness.procedures.mutations import make_step_keys
 from harness.procedures.request import build_plan
 from harness.rehearsal import worker_pool
 from harness.rehearsal.case import Case
@@ -35,6 +36,7 @@ BaselineRunner = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tu
 """A function that runs the baseline on a procedure's cases, given the number of processes and a stop condition.
 
 It yields each case with the baseline's run. It omits the cases that the baseline cannot run, and its exempt runs.
+A case has several runs if its fault has no exact position in the baseline.
 """
 
 
@@ -78,13 +80,13 @@ def make_baseline_runner(baseline: Subject) -> BaselineRunner:
         return RunbookBaseline(baseline)
 
     def run(cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> Iterator[tuple[Case, RunSummary]]:
-        originals = dict(_translate_cases(baseline, cases))
+        originals = group_cases(_translate_cases(baseline, cases))
         find_exemption = PlanExemptions(baseline.verb)
         for summary in worker_pool.run(originals, jobs, should_stop=should_stop):
             with suppress(Halted), allow_interruption():
                 if summary.has_failed and find_exemption("faults", summary):
                     continue
-            yield originals[summary.case], summary
+            yield from ((case, summary) for case in originals[summary.case])
 
     return run
 
@@ -101,11 +103,12 @@ def _translate_cases(baseline: Subject, cases: Sequence[Case]) -> Iterator[tuple
                 request = baseline.bind(view, case.wanted.node)
                 export = baseline.bind_export(view, case.wanted.node, case)
                 plan = build_plan(request, view, lab.files)
-                hits = tuple(translate_fault(hit, build_plan(case.wanted, view, lab.files), plan) for hit in case.hits)
+                steps = make_step_keys(build_plan(case.wanted, view, lab.files)) if case.hits else ()
         except BadInput:
             continue
         pace = READING_SECONDS if is_script and not case.pace else case.pace
-        yield replace(case, wanted=request, hits=hits, pace=pace, export=export), case
+        for hits in map_faults(case.hits, steps, make_step_keys(plan), first_step=1):
+            yield replace(case, wanted=request, hits=hits, pace=pace, export=export), case
 
 
 def add_baseline_runs(
@@ -133,4 +136,21 @@ def add_baseline_runs(
 
     compared = compare_with_baseline(replace(result, metrics=measure(0)), replace(result, metrics=measure(1)))
     result.regressions, result.compared_runs = compared.regressions, len(pairs)
+    if result.pull_request is not None:
+        result.regressions += tuple(_compare_tolerance(timed))
     result.baseline_name, result.baseline_metrics = baseline.label, compute_metrics([old for _, old in pairs])
+
+
+def _compare_tolerance(pairs: Sequence[tuple[_Run, _Run]]) -> Iterator[str]:
+    """Describe each cluster size on which the fault-free runs reach a lower fault tolerance than the baseline's.
+
+    The sizes are compared separately, because three members reach 0 in any restart.
+    """
+    by_size: dict[int, list[tuple[int, int]]] = {}
+    for (stage, variant, new), (_, _, old) in pairs:
+        if stage == "calm":
+            by_size.setdefault(variant.members, []).append((new.lowest, old.lowest))
+    for members, tolerances in by_size.items():
+        now, before = map(min, zip(*tolerances, strict=True))
+        if now < before:
+            yield f"the lowest fault tolerance fell from {before} to {now} on a {members}-member cluster"

@@ -13,6 +13,8 @@ from harness.rehearsal.receipt import ALL
 
 OPENING_SHARE = 0.25
 """The share of the budget for the faults that directly follow the first fault-free run of each release."""
+FIXED_SCHEDULE_COUNT = 16
+"""The number of runs with random delays in the list for pull requests, over all shards."""
 _RUN_ORDER = ("calm", "faults", "corpus", "schedules", "pairs")
 
 
@@ -61,6 +63,7 @@ class CaseSchedule:
         self._stages = sorted(stages, key=lambda stage: _RUN_ORDER.index(stage.name))
         self._min_coverage, self._measure_budget = min_coverage, measure_budget
         self._queues = {stage.name: _Queue(_select(stage, selection)) for stage in stages}
+        self._shard = selection.shard
         self._started: list[StageCase] = []
         self._uncounted_cases = 0
         self._is_first_round_done = False
@@ -86,15 +89,35 @@ class CaseSchedule:
             yield chain(self._take_opening(), self._take_stages(self._stages))
             return
         yield chain(self._take_opening(), self._take_stages(self._stages[:1]), self._take_first_round())
+        yield from self._generate_retries(covered)
+        if self._is_first_round_done:
+            others, self._alternatives = self._alternatives, []
+            self._queues["faults"] = _Queue(others)
+            yield self._take_stages(self._stages[1:])
+
+    def generate_fixed_phases(self, covered: set[Combination]) -> Iterator[Iterator[StageCase]]:
+        """Yield the list for pull requests in phases, like :meth:`generate_phases`. The budget must be unlimited."""
+        schedule_count = len(list(self._shard.select(range(FIXED_SCHEDULE_COUNT))))
+        schedules = islice(self._queues.get("schedules", ()), schedule_count)
+        yield map(self._start, chain(self._queues["calm"], schedules))
+        corpus = map(self._start, self._queues.get("corpus", ()))
+        yield chain(self._take_first_round(), self._take_revealing(), corpus)
+        yield from self._generate_retries(covered)
+
+    def _take_revealing(self) -> Iterator[StageCase]:
+        """Yield the revealing faults that the first round lacks.
+
+        That round prefers the moment of the lowest tolerance, which is too late to test a health check.
+        """
+        yield from self._take_required([case for case in self._alternatives if case.is_revealing])
+
+    def _generate_retries(self, covered: set[Combination]) -> Iterator[Iterator[StageCase]]:
         # A second try on another node usually has an effect. Only the remaining combinations need all their cases.
         for tries in (1, None):
             if self._is_first_round_done and (retries := self._select_retries(covered, tries)):
                 yield self._take_required(retries)
         if self._is_first_round_done:
             self.ineffective_combinations = {case.combination for case in self._list_started_faults()} - covered
-            others, self._alternatives = self._alternatives, []
-            self._queues["faults"] = _Queue(others)
-            yield self._take_stages(self._stages[1:])
 
     def _take_releases(self) -> Iterator[StageCase]:
         fault_free = self._queues["calm"]

@@ -7,8 +7,9 @@ from textwrap import shorten
 
 from harness.addons.gate._scripts.bash_check import BashOutcome
 from harness.addons.gate._untested_releases import describe_versions, name_versions
+from harness.addons.gate.report._pull_request import count_fault_free_failures, describe_accepted_failures
 from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
-from harness.addons.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, GateResult
+from harness.addons.gate.result import INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster._unexamined import describe_unexamined
@@ -24,13 +25,15 @@ def describe_outcome(result: GateResult) -> str:
     if result.verdict == INCONCLUSIVE:
         return clean(result.inconclusive_reason)
     runs = count_noun(result.runs - result.exempt_runs, "run")
+    accepted = describe_accepted_failures(result)
+    if result.verdict == PASSED and accepted:
+        return f"{runs}, with {accepted}"
     if result.verdict == PASSED:
         exempt = f" ({result.exempt_runs} exempt not counted)" if result.exempt_runs else ""
         return f"none of {runs} failed{exempt}"
     parts = []
     if failed := sum(failure.count for failure in result.failures):
-        fault_free = sum(stage.failed_runs for stage in result.stages if stage.name in FAULT_FREE_STAGES)
-        condition = " without a fault" if fault_free == failed else ""
+        condition = " without a fault" if count_fault_free_failures(result) == failed else ""
         parts.append(f"{failed} of {runs} failed{condition}")
     if result.long_stall_description:
         parts.append("writes stop for too long")
@@ -40,6 +43,8 @@ def describe_outcome(result: GateResult) -> str:
         parts.append("worse than the baseline")
     if result.has_unaccepted_waiver:
         parts.append("the file allows quorum loss")
+    if accepted:
+        parts.append(f"also {accepted}")
     return "; ".join(parts)
 
 

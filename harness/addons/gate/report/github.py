@@ -12,14 +12,18 @@ from html import escape
 from pathlib import Path
 
 from harness.addons.gate.report._exposure import format_exposures
+from harness.addons.gate.report._pull_request import list_accepted_failures
+from harness.addons.gate.report._summary_lead import format_lead
 from harness.addons.gate.report._verdict import list_run_warnings
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     describe_exempt_runs,
+    describe_problem,
+    format_accepted_failures,
+    format_approval,
     format_exemptions,
     format_failure_headline,
     format_long_stall,
-    format_metrics,
     format_metrics_line,
     format_not_run,
     format_other_releases,
@@ -30,7 +34,7 @@ from harness.addons.gate.report.text import (
     format_verdict,
     list_verdict_limits,
 )
-from harness.addons.gate.result import GateResult
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.cluster.event_tags import Outage
 from harness.report._switch_text import describe_skipped_handovers
@@ -79,6 +83,13 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
                 title,
                 "\n".join(result.regressions or [result.long_stall_description, *format_long_stall(result)]),
             )
+        for label, (worst, *_) in list_accepted_failures(result):
+            message = (
+                f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
+            )
+            yield _annotation(
+                "warning", result, worst.line, f"{label} failure", message[:MAX_MESSAGE_LENGTH], worst.file
+            )
         if result.waived_steps:
             level = "error" if result.has_unaccepted_waiver else "warning"
             yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
@@ -88,7 +99,9 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             yield _annotation("warning", result, result.subject.line, "warning", remark.text)
         if result.approval:
             yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
-        if result.step_changes or result.approval_digest:
+        elif result.approval_digest and not result.baseline_name:
+            yield _annotation("notice", result, result.subject.line, "approval", "\n".join(format_approval(result)))
+        if result.step_changes or (result.approval_digest and result.baseline_name):
             message = "\n".join(format_step_changes(result))[:MAX_MESSAGE_LENGTH]
             yield _annotation("notice", result, result.subject.line, "changed steps", message)
         if result.not_run_reason:
@@ -136,15 +149,9 @@ def format_job_summary(
     results: Sequence[GateResult], max_size: int = SUMMARY_LIMIT, programs: Sequence[str] = ()
 ) -> str:
     """Return the job summary as Markdown of at most ``max_size`` bytes. ``programs`` holds report lines to append."""
-    lines = ["## ovnswap gate" + " (simulated)" * any(result.runs for result in results), ""]
-    lines += ["| subject | verdict | runs | pass rate | write stall | fault tolerance | quorum |"]
-    lines += ["|---|---|---|---|---|---|---|"]
-    for result in results:
-        runs = f"{result.runs - result.exempt_runs}" + f" (and {result.exempt_runs} exempt)" * bool(result.exempt_runs)
-        cells = [_escape_cell(result.subject.label), f"**{format_verdict(result.verdict)}**", runs]
-        cells += format_metrics(result.metrics)
-        lines += [f"| {' | '.join(cells)} |"]
-    lines += [line for result in results for line in ("", *_format_section(result))]
+    lines = [] if results else ["## ovnswap gate"]
+    for result in sorted(results, key=lambda result: (FAILED, INCONCLUSIVE, PASSED).index(result.verdict)):
+        lines += [*format_lead(result), "", *_format_details(result), ""]
     text = "\n".join([*lines, *(_code_block(programs) if programs else ())]) + "\n"
     data = text.encode()
     if len(data) <= max_size:
@@ -157,9 +164,13 @@ def format_job_summary(
     return (kept + TRUNCATION_NOTE) if len((kept + TRUNCATION_NOTE).encode()) <= max_size else ""
 
 
-def _format_section(result: GateResult) -> Iterator[str]:
-    yield from (f"### {_escape_cell(result.subject.label)}: {format_verdict(result.verdict)}", "")
-    yield from (f"- {_escape_cell(clean(reason))}" for reason in (*result.reasons, *list_verdict_limits(result)))
+def _format_details(result: GateResult) -> Iterator[str]:
+    """Yield the collapsed sections: one for the metrics and findings, and one for each failure."""
+    yield from ("<details><summary>Metrics, limits and lint findings</summary>", "")
+    other_reasons = result.reasons[len(result.failures) :]
+    yield from (f"- {_escape_cell(clean(reason))}" for reason in (*other_reasons, *list_verdict_limits(result)))
+    if result.runs:
+        yield f"- metrics: {format_metrics_line(result.metrics)}"
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
     yield from (f"- {_escape_cell(line.strip())}" for line in format_other_releases(result))
@@ -174,6 +185,8 @@ def _format_section(result: GateResult) -> Iterator[str]:
         yield from _code_block(format_step_changes(result))
     if stall_lines := format_long_stall(result):
         yield from _code_block(stall_lines)
+    if accepted := list(format_accepted_failures(result)):
+        yield from _code_block(accepted)
     if result.findings:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:
@@ -181,6 +194,7 @@ def _format_section(result: GateResult) -> Iterator[str]:
                 f"| {finding.line} | `{finding.rule}` | {finding.level} | "
                 f"{_escape_cell(finding.seen)} | {_escape_cell(finding.fix)} |"
             )
+    yield from ("", "</details>")
     for failure in result.failures[:MAX_SHOWN_FAILURES]:
         yield from (
             "",
@@ -194,11 +208,14 @@ def _format_section(result: GateResult) -> Iterator[str]:
                     *explanation_lines(failure.shortest_run),
                     *event_log_lines(failure.shortest_run),
                     *format_real_replay(failure),
+                    f"replay: {format_replay_command(result, failure.shortest_run.case)}",
                 ]
             ),
             "",
             "</details>",
         )
+    if hidden := result.failures[MAX_SHOWN_FAILURES:]:
+        yield from ("", f"See gate.json for {count_noun(len(hidden), 'more failure mode')}.")
     yield from ("", f"verdict: {format_verdict(result.verdict)}")
 
 

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from xml.etree import ElementTree
 
 from harness.addons.gate.report.text import (
+    format_accepted_failures,
     format_failure_headline,
     format_location,
     format_long_stall,
@@ -79,7 +80,8 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
     if result.subject.file:  # Jenkins' junit-10.xsd allows this attribute on a suite, but not on a test case.
         suite.set("file", _sanitize_xml(result.subject.file))
     suite.extend(cases)
-    ElementTree.SubElement(suite, "system-out").text = _sanitize_xml(verdict_line(result))
+    output = "\n".join([verdict_line(result), *format_accepted_failures(result)])
+    ElementTree.SubElement(suite, "system-out").text = _sanitize_xml(output)
     return suite
 
 

@@ -9,6 +9,7 @@ from harness.addons.gate.report._verdict import describe_outcome
 from harness.addons.gate.report.text import (
     MAX_SHOWN_FAILURES,
     conclusion_lines,
+    format_accepted_failures,
     format_approval,
     format_exemptions,
     format_frequency,
@@ -93,7 +94,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
 
 def _conclude(results: Sequence[GateResult]) -> Iterator[str]:
     for result in results:
-        lines = conclusion_lines(result)
+        lines = [*conclusion_lines(result), *map(str.strip, format_accepted_failures(result))]
         if result.errors and not result.failures:  # A failed run has a replay command instead.
             lines.append(suggest_next_command(result))
         label = f"{result.subject.label}: " if len(results) > 1 else ""

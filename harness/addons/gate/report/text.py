@@ -22,11 +22,16 @@ from harness.addons.gate._untested_releases import describe_tested_releases, des
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
+from harness.addons.gate.report._pull_request import (
+    count_failed_runs,
+    count_fault_free_failures,
+    describe_accepted_failures,
+    list_accepted_failures,
+)
 from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
 from harness.addons.gate.report._verdict import describe_outcome, describe_tested, list_pass_remarks, list_run_warnings
 from harness.addons.gate.result import (
     FAILED,
-    FAULT_FREE_STAGES,
     INCONCLUSIVE,
     MAX_DETAILED_FAILURES,
     PASSED,
@@ -51,6 +56,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.report._rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report._switch_text import format_switch_facts, serialize_restarts
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
+from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 from harness.util.tagged_text import find_tag, has_tag
@@ -74,9 +80,11 @@ def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -
 
 def _format_briefly(result: GateResult) -> Iterator[str]:
     label, outcome = result.subject.label, describe_outcome(result)
+    if accepted := list(format_accepted_failures(result, limit=1)):
+        yield from (*accepted, "")
     if result.verdict == PASSED:
         available = WIDTH - len(f"verdict: passed: : {outcome}")
-        if len(label) > available:
+        if len(label) > available and not accepted:
             label = f"...{label[3 - available :]}"
     else:
         if evidence := list(_evidence_lines(result)):
@@ -104,9 +112,44 @@ def _evidence_lines(result: GateResult) -> Iterator[str]:
     yield from (f"worse: {clean(regression)}" for regression in result.regressions)
     if result.baseline_metrics is not None:
         yield from format_step_changes(result)
+    else:
+        yield from format_approval(result)
     if result.not_run_reason:
         yield format_not_run(result)
     yield from _bash_caveat_lines(result)
+
+
+def format_accepted_failures(result: GateResult, limit: int = MAX_SHOWN_FAILURES) -> Iterator[str]:
+    """Yield a warning for the inherited failures and for the approved ones, each with the ``limit`` worst."""
+    for label, failures in list_accepted_failures(result):
+        yield f"WARNING: {count_failed_runs(failures)} {label}"
+        for failure in failures[:limit]:
+            yield f"  {locate_failure(result, failure)}: {describe_problem(result, failure)}"
+            yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
+        if hidden := failures[limit:]:
+            yield f"  more: use -o json to list {count_noun(len(hidden), 'more failure mode')}"
+
+
+def locate_failure(result: GateResult, failure: FailureMode) -> str:
+    """Return ``FILE:LINE`` of a failure, also in a Python module, or else the name of the procedure."""
+    return f"{failure.file}:{failure.line}" if failure.file else format_location(result, failure.line)
+
+
+def describe_problem(result: GateResult, failure: FailureMode) -> str:
+    """Describe the worst problem of a failure in one line, with the time without quorum if there was any."""
+    run = failure.shortest_run
+    if result.subject.file:
+        problem = format_violation(_describe_with_script_error(failure))
+    else:
+        problem = _describe_stuck_step(failure) or describe_cause(run)
+    outage = f". This run had no quorum for {run.without:.0f} s" if round(run.without) else ""
+    return clean(problem + outage)
+
+
+def _describe_with_script_error(failure: FailureMode) -> str:
+    # The script's own error may be the real cause, even if the cluster's problems are listed first.
+    errors = [text for text in failure.shortest_run.reasons[1:] if has_tag(text, FAILED_SCRIPT)]
+    return "; ".join([_describe_reason(failure), *errors])
 
 
 def _bash_caveat_lines(result: GateResult) -> list[str]:
@@ -125,16 +168,13 @@ def _describe_main_cause(result: GateResult) -> str:
     if result.failures:
         failure = result.failures[0]
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
-            # The script's own error may be the real cause, even if the cluster's problems are listed first.
-            errors = [text for text in failure.shortest_run.reasons[1:] if has_tag(text, FAILED_SCRIPT)]
-            reason = "; ".join([_describe_reason(failure), *errors])
-            return f"{format_location(result, failure.line, failure.file)}: {reason}"
+            return f"{format_location(result, failure.line, failure.file)}: {_describe_with_script_error(failure)}"
         return _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
     if result.long_stall_description:
         step = result.long_stall_explanation.causing_step if result.long_stall_explanation is not None else None
         return f"{step}: {result.long_stall_description}" if step is not None else result.long_stall_description
     if result.errors:
-        return f"{_locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
+        return f"{locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
     return result.reasons[0]
 
 
@@ -164,6 +204,8 @@ def suggest_next_command(result: GateResult) -> str:
         return commands[0]
     elif result.errors:
         return f"next: ovnswap explain {result.errors[0].rule}"
+    elif result.pull_request is not None and result.pull_request.has_missing_runs:
+        return "next: run the gate again with a higher --time-budget, or with more shards"
     return "next: use -v for details, or --report DIR for an HTML report"
 
 
@@ -194,6 +236,7 @@ def _format_subject(result: GateResult) -> Iterator[str]:
             "Use -o json to list all of them"
         )
     yield from _long_stall_lines(result)
+    yield from format_accepted_failures(result)
     yield from (_finding_line(result, finding, details=True) for finding in result.findings)
     yield from _unsupported_lines(result)
     yield from _advise_on_unsupported(result)
@@ -205,6 +248,8 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         compared = f"{result.baseline_name}, in {count_noun(result.compared_runs, 'compared case')}"
         yield f"baseline: {format_metrics_line(result.baseline_metrics)} ({compared})"
         yield from format_step_changes(result)
+    else:
+        yield from format_approval(result)
     if result.not_run_reason:
         yield format_not_run(result)
     if result.way:
@@ -269,6 +314,8 @@ def format_long_stall(result: GateResult) -> list[str]:
     if result.long_stall_case is None:
         return []
     explanation = result.long_stall_explanation.lines() if result.long_stall_explanation is not None else []
+    if result.long_stall is not None and result.long_stall.base_difference:
+        explanation.append(f"new: {clean(result.long_stall.base_difference)}")
     return [*explanation, f"replay: {format_replay_command(result, result.long_stall_case)}"]
 
 
@@ -282,12 +329,19 @@ def format_step_changes(result: GateResult) -> list[str]:
 
 def format_approval(result: GateResult) -> list[str]:
     """Return the regressions that an approval has accepted, or else the instructions for an approval, if any."""
+    pull_request = result.pull_request
+    if pull_request is not None and pull_request.has_lost_writes:
+        return ["approve: not possible, because a run loses writes"]
     if result.approval or not result.approval_digest:
         return [f"approved: {clean(regression)}" for regression in result.approved_regressions]
-    return [
-        f"approve: if the change is intended, commit this line to {APPROVALS_FILE}, followed by the reason:",
+    condition = "if you accept the failed runs" if result.failures or result.long_stall else "if the change is intended"
+    lines = [
+        f"approve: {condition}, commit this line to {APPROVALS_FILE}, followed by the reason:",
         f"  {result.approval_digest}",
     ]
+    if pull_request is not None and pull_request.has_ended_early:
+        lines.append("note: the runs with faults start after that approval, and their failures need another one")
+    return lines
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
@@ -305,7 +359,8 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
         limits.append(f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}{skipped}")
     if result.approval:
-        limits.append(f"the difference from the baseline is approved in {result.approval}")
+        approved = "change" if result.approved_failures else "difference from the baseline"
+        limits.append(f"the {approved} is approved in {result.approval}")
     if tested := describe_tested(result):
         limits.append(f"tested with {tested.text}")
     limits += list_bash_caveats(result.bash_check)
@@ -336,6 +391,8 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
     if not details:
         yield f"  on {failure.variant.description}"
     yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
+    if failure.base_difference:
+        yield f"  new: {clean(failure.base_difference)}"
     if details:
         example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
         other = example.node if example is not None and example.has_named_target and example.node != node else ""
@@ -348,14 +405,14 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
     yield from islice(format_real_replay(failure), None if details else 1)
 
 
-def _locate_finding(result: GateResult, finding: LintFinding) -> str:
+def locate_finding(result: GateResult, finding: LintFinding) -> str:
     return f"{finding.file}:{finding.line}" if result.subject.file else f"step {finding.line}"
 
 
 def _finding_line(result: GateResult, finding: LintFinding, *, details: bool) -> str:
     why = f" ({clean(finding.why)})" if details else ""
     problem = f"{finding.level}: {finding.rule}: {clean(finding.seen)}"
-    return f"{_locate_finding(result, finding)}: {problem}{why} -> {clean(finding.fix)}"
+    return f"{locate_finding(result, finding)}: {problem}{why} -> {clean(finding.fix)}"
 
 
 def format_not_run(result: GateResult) -> str:
@@ -376,13 +433,13 @@ def format_verdict(verdict: str) -> str:
 def summarize_verdict(result: GateResult) -> str:
     """Summarize the reasons for the verdict in one line, including the number of failed runs."""
     failed = sum(failure.count for failure in result.failures)
-    failed_without_fault = (
-        sum(stage.failed_runs for stage in result.stages if stage.name in FAULT_FREE_STAGES) if failed else 0
-    )
+    failed_without_fault = count_fault_free_failures(result)
     counted = count_noun(result.runs - result.exempt_runs, "run")
     parts = [f"{failed or 'none'} of {counted} failed" if result.runs else "not run"]
     parts[0] = "no changes on a healthy cluster" if result.is_idle else parts[0]
     parts[0] += f", {failed_without_fault} of them without an injected fault" if failed_without_fault else ""
+    if accepted := describe_accepted_failures(result):
+        parts[0] += f", apart from {accepted}"
     parts += [describe_exempt_runs(result)] if result.exempt_runs else []
     parts += [result.inconclusive_reason] if result.verdict == INCONCLUSIVE else []
     if result.verdict == PASSED:
@@ -615,9 +672,22 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         }
         if result.baseline_metrics is not None
         else None,
+        "pullRequest": _pull_request_data(result),
         "findings": [asdict(finding) for finding in result.findings],
         "stories": [_failure_data(result, failure) for failure in result.failures],
         "tolerated": [_failure_data(result, failure) for failure in result.tolerated_failures],
+    }
+
+
+def _pull_request_data(result: GateResult) -> dict[str, Any] | None:
+    if result.pull_request is None:
+        return None
+    return {
+        "casesDigest": result.pull_request.cases_digest,
+        "inherited": [_failure_data(result, failure) for failure in result.inherited_failures],
+        "approved": [_failure_data(result, failure) for failure in result.approved_failures],
+        "approvalDigest": result.approval_digest or None,
+        "approval": result.approval or None,
     }
 
 
@@ -645,6 +715,7 @@ def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
         "file": failure.file or result.subject.file or None,
         "line": failure.line or None,
         "ovsBug": failure.ovs_bug or None,
+        "baseDifference": failure.base_difference or None,
         "excuse": failure.exemption_reason or None,
         **summary_data(failure.shortest_run, _replay_arguments(result, failure.shortest_run.case)),
         "onRealServers": summary_data(failure.real_server_run, _replay_arguments(result, failure.real_server_run.case))

@@ -1,0 +1,67 @@
+"""Repeat a procedure's cases on its base, and sort its failed runs into inherited and new ones."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from harness.addons.gate._baselines.compare import BaselineRunner
+from harness.addons.gate._baselines.inheritance import explain_new_failure, has_finished, has_lost_writes
+from harness.addons.gate._baselines.read_files import find_shared_change, has_same_code
+from harness.addons.gate._settings import GateSettings
+from harness.addons.gate.subject import Subject
+from harness.rehearsal.case import Case
+from harness.rehearsal.single_run import RunSummary
+
+
+class BaseRuns:
+    """A :data:`BaselineRunner` for ``baseline`` that runs each of the cases of ``subject`` only once."""
+
+    def __init__(self, subject: Subject, baseline: Subject, run: BaselineRunner, settings: GateSettings) -> None:
+        self.baseline = baseline
+        self._subject, self._run, self._settings = subject, run, settings
+        self._results: dict[Case, list[RunSummary]] = {}
+
+    def __call__(
+        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
+    ) -> Iterator[tuple[Case, RunSummary]]:
+        self._run_missing(cases, jobs, should_stop)
+        return ((case, self._results[case][0]) for case in cases if self._results.get(case))
+
+    def classify_failures(
+        self, failed: Sequence[RunSummary], all_runs: Sequence[RunSummary], should_stop: Callable[[], bool]
+    ) -> dict[Case, str]:
+        """Return for each of the ``failed`` runs why it is new, or "" if it is inherited.
+
+        A run is omitted if ``should_stop`` ended the comparison.
+        """
+        if obstacle := self._find_obstacle(all_runs):
+            return {run.case: obstacle for run in failed}
+        reasons = {run.case: "a lost write is never inherited" for run in failed if has_lost_writes(run)}
+        others = [run for run in failed if run.case not in reasons]
+        self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
+        return reasons | {run.case: self._explain(run) for run in others if run.case in self._results}
+
+    def _explain(self, run: RunSummary) -> str:
+        reasons = [explain_new_failure(run, base) for base in self._results[run.case]]
+        if not reasons:
+            return "the base cannot run this case, or its run is exempt"
+        return reasons[0] if all(reasons) else ""
+
+    def _find_obstacle(self, all_runs: Sequence[RunSummary]) -> str:
+        """Return why a failure of the base would not show that the change is harmless, or ""."""
+        pull_request = self._settings.pull_request
+        assert pull_request is not None, "only a pull request inherits failures"
+        if pull_request.has_changed_settings:
+            return "the base had other settings or another cluster, so no failure is inherited"
+        if pull_request.base_directory and (name := find_shared_change(self.baseline, pull_request.base_directory)):
+            return f"the base reads the changed {name} too, so no failure is inherited; use a relative import or path"
+        if not any(map(has_finished, all_runs)) and not has_same_code(self._subject, self.baseline):
+            return "no run reaches the end of the procedure, so the changed code may be untested"
+        return ""
+
+    def _run_missing(self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> None:
+        results = {case: list[RunSummary]() for case in cases if case not in self._results}
+        for case, summary in self._run(list(results), jobs, should_stop):
+            results[case].append(summary)
+        if not should_stop():  # Otherwise, a missing run would look like a case that the base cannot run.
+            self._results |= results

@@ -1,0 +1,88 @@
+"""Format the visible part of a job summary: the verdict, the line, the fix and the replay command, as Markdown."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from html import escape
+
+from harness.addons.gate.report._pull_request import count_failed_runs, list_accepted_failures
+from harness.addons.gate.report._verdict import describe_outcome
+from harness.addons.gate.report.text import (
+    conclusion_lines,
+    describe_problem,
+    format_approval,
+    format_replay_command,
+    format_verdict,
+    locate_failure,
+    locate_finding,
+    suggest_next_command,
+)
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, FailureMode, GateResult
+from harness.util.quoting import clean
+
+_UNKNOWN_FIX = "ovnswap knows no standard fix for this failure. Replay the run to see its events"
+
+
+def format_lead(result: GateResult) -> Iterator[str]:
+    yield from (f"### {_escape_text(result.subject.label)}: {format_verdict(result.verdict)}", "")
+    source = "ovnswap gate (simulated)" if result.runs else "ovnswap gate"
+    yield from (f"{source}: {_escape_text(describe_outcome(result))}", "")
+    if result.verdict == FAILED:
+        yield from _format_cause(result)
+        if approval := format_approval(result):
+            yield from _format_code(approval, "text")
+    elif result.verdict == INCONCLUSIVE:
+        yield f"- {_escape_text(suggest_next_command(result))}"
+    else:
+        yield from (f"- {_escape_text(line)}" for line in conclusion_lines(result))
+    for label, failures in list_accepted_failures(result):
+        heading = f"**{count_failed_runs(failures)} {label}.** This does not block the change. The worst failure:"
+        yield ""
+        yield from (f"> {line}".rstrip() for line in ("[!WARNING]", heading, "", *_format_failure(result, failures[0])))
+
+
+def _format_cause(result: GateResult) -> Iterator[str]:
+    if failure := next(iter(result.failures), result.long_stall):
+        yield from _format_failure(result, failure)
+    elif result.errors:
+        finding = result.errors[0]
+        yield _format_item("Line", locate_finding(result, finding))
+        yield _format_item("Problem", f"{finding.rule}: {finding.seen}")
+        yield _format_item("Fix", finding.fix)
+    else:
+        yield from (_format_item("Problem", reason) for reason in result.reasons)
+        if result.has_unaccepted_waiver:
+            yield f"- {_escape_text(suggest_next_command(result))}"
+        elif result.regressions:
+            yield _format_item("Fix", "restore the behavior of the base, or approve the change")
+
+
+def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
+    run = failure.shortest_run
+    faults = [f"{hit.trouble} on {hit.node}" if hit.node else hit.trouble for hit in run.case.hits]
+    fix = run.explanation.fix if run.explanation is not None else ""
+    yield _format_item("Line", locate_failure(result, failure))
+    yield _format_item("Problem", describe_problem(result, failure))
+    yield _format_item("Injected fault", ", ".join(faults) or "none")
+    if failure.base_difference:
+        yield _format_item("Why it is new", failure.base_difference)
+    yield _format_item("Fix", fix or _UNKNOWN_FIX)
+    yield _format_item("Replay", failure.lab_nodes)
+    yield from _format_code([format_replay_command(result, run.case)], "sh")
+
+
+def _format_item(label: str, text: str) -> str:
+    return f"- **{label}:** {_escape_text(text)}".rstrip()
+
+
+def _format_code(lines: Sequence[str], language: str) -> list[str]:
+    """Return a code block. Its fence is longer than any in ``lines``, so a command can be copied unchanged."""
+    text = "\n".join(lines)
+    fence = max(["``", *re.findall(r"`+", text)], key=len) + "`"
+    return ["", fence + language, *text.splitlines(), fence]
+
+
+def _escape_text(text: str) -> str:
+    """Escape HTML and Markdown. An underscore inside a word has no meaning in Markdown."""
+    return re.sub(r"[\\`*\[\]~$]|\b_|_\b", r"\\\g<0>", escape(clean(text), quote=False)).replace("\n", " ")

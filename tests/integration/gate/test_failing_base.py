@@ -1,0 +1,198 @@
+"""Gate pull requests with ``ci/gate.sh`` on a base that already fails. Most tests select one fault type."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import pytest
+
+from tests.support.cli import ovnswap
+from tests.support.pull_requests import create_repository
+
+pytestmark = pytest.mark.needs_system
+
+RELEASES = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3")
+NODE_LOSS = ("--faults", "node-loss")
+ONE_RUN = ("--faults", "stop", "--runs", "1")
+CHECK = 'ovnswap check stop "$node" --backend kube\n'
+DELETE = 'kubectl -n kube-system delete pod -l app=ovn-central --field-selector "spec.nodeName=$node"\n'
+CORRECT = f"""#!/bin/bash
+set -euo pipefail
+. "$(dirname "$0")/timing.env"
+node=kube-ovn-control-plane3
+{CHECK}{DELETE}sleep "$PAUSE"
+"""
+UNCHECKED = CORRECT.replace(CHECK, "")
+"""This script fails only if another member is down."""
+LEFT_PAUSED = CORRECT + "kubectl -n kube-system rollout pause deployment/ovn-central\n"
+"""This script fails without a fault."""
+ANNOTATE = "kubectl annotate node kube-ovn-control-plane2 maintenance=yes\n"
+DELETE_ALL = "kubectl -n kube-system delete pod -l app=ovn-central\n"
+WIPE = f"""#!/bin/bash
+for node in kube-ovn-control-plane kube-ovn-control-plane2 kube-ovn-control-plane3; do
+  ssh "$node" 'sudo rm -f /etc/origin/ovn/ovn*'
+done
+{DELETE_ALL}"""
+DOCUMENTED = """from dataclasses import replace
+
+from harness.procedures import documented
+
+from .rules import SKIPPED
+
+
+def remove(view, name):
+    plan = documented.remove(view, name)
+    return replace(plan, steps=tuple(step for step in plan.steps if SKIPPED not in step.title))
+"""
+RULES = 'SKIPPED = "nothing"\n'
+SCRIPT = "runbooks/restart.sh"
+
+
+def create_base(tmp_path, script, files=None):
+    return create_repository(
+        tmp_path, {SCRIPT: script, "runbooks/timing.env": "PAUSE=60\n", **(files or {})}, *RELEASES
+    )
+
+
+def gate(repository, code, *options):
+    process = repository.run_script(*options)
+    assert process.returncode == code, process.stdout + process.stderr
+    repository.output = process.stdout
+    return repository.read_results()[0]
+
+
+def approve(repository):
+    (digest,) = re.findall(r"(?m)^ *([0-9a-f]{16})$", repository.output)
+    (repository.project / "gate-approvals.txt").write_text(f"{digest} Ticket 12\n")
+
+
+def read_visible_summary(repository):
+    return re.sub(r"(?s)<details>.*?</details>", "", (repository.root.parent / "summary.md").read_text())
+
+
+@pytest.mark.parametrize("base", [UNCHECKED, LEFT_PAUSED], ids=["with-fault", "without-fault"])
+def test_failure_is_inherited_although_change_numbers_shift(base, tmp_path):
+    repository = create_base(tmp_path, base)
+    repository.edit(SCRIPT, "node=", f"{ANNOTATE}node=")
+    result = gate(repository, 0, *NODE_LOSS)
+    assert result["coverage"]["cellsTried"] == result["coverage"]["cells"] > 0
+    replay = result["pullRequest"]["inherited"][0]["replay"]
+    assert replay in repository.output
+    assert replay in read_visible_summary(repository).partition("[!WARNING]")[2]
+
+
+@pytest.mark.essential
+def test_inherited_fault_free_failure_does_not_hide_bug_that_needs_fault(tmp_path):
+    repository = create_base(tmp_path, LEFT_PAUSED)
+    repository.edit(SCRIPT, CHECK, "")
+    result = gate(repository, 1, *NODE_LOSS)
+    assert result["pullRequest"]["inherited"]
+    assert (result["stories"][0]["verdict"], result["stories"][0]["stages"]) == ("unsafe", ["faults"])
+
+
+def test_inherited_quorum_loss_does_not_hide_second_one(tmp_path):
+    repository = create_base(tmp_path, f"#!/bin/bash\n{DELETE_ALL}sleep 90\n")
+    repository.edit(SCRIPT, "sleep 90\n", f"sleep 90\n{DELETE_ALL}sleep 90\n")
+    assert gate(repository, 1, *ONE_RUN)["stories"]
+
+
+@pytest.mark.parametrize(("added", "code"), [("# Reviewed.\n", 0), ("kubectl cordon kube-ovn-control-plane\n", 1)])
+def test_code_after_inherited_exit_does_not_pass_untested(added, code, tmp_path):
+    repository = create_base(tmp_path, f"{CORRECT}false\necho finished\n")
+    repository.edit(SCRIPT, "echo finished", f"{added}echo finished")
+    gate(repository, code, *ONE_RUN)
+
+
+@pytest.mark.essential
+def test_lost_write_is_neither_inherited_nor_approved(tmp_path):
+    repository = create_base(tmp_path, WIPE)
+    repository.edit(SCRIPT, "for node", "# Reviewed.\nfor node")
+    result = gate(repository, 1, *ONE_RUN)["pullRequest"]
+    assert (result["inherited"], result["approvalDigest"]) == ([], None)
+
+
+def test_approval_of_failure_ends_with_edit_of_read_file(tmp_path):
+    repository = create_base(tmp_path, CORRECT)
+    repository.edit(SCRIPT, CHECK, "")
+    gate(repository, 1, *NODE_LOSS)
+    approve(repository)
+    assert gate(repository, 0, *NODE_LOSS)["pullRequest"]["approved"]
+    repository.edit("runbooks/timing.env", "60", "50")
+    gate(repository, 1, *NODE_LOSS)
+
+
+def test_approval_of_new_procedure_does_not_cover_faults_that_had_not_run(tmp_path):
+    repository = create_base(tmp_path, CORRECT)
+    (repository.project / "runbooks/new.sh").write_text(LEFT_PAUSED.replace(CHECK, ""))
+    repository.commit()
+    assert gate(repository, 1, *NODE_LOSS)["coverage"]["cellsTried"] == 0
+    approve(repository)
+    assert gate(repository, 1, *NODE_LOSS)["stories"][0]["verdict"] == "unsafe"
+    approve(repository)
+    gate(repository, 0, *NODE_LOSS)
+
+
+def test_failure_that_changed_arguments_cause_is_not_inherited(tmp_path):
+    config = f'[procedures."{SCRIPT}"]\narguments = ["kube-ovn-monitor"]\n'
+    script = CORRECT + 'kubectl -n kube-system delete pod -l "app=$1"\n'
+    repository = create_base(tmp_path, script, {"ovnswap.toml": config})
+    repository.edit("ovnswap.toml", "kube-ovn-monitor", "ovn-central")
+    assert gate(repository, 1, *ONE_RUN, *RELEASES)["pullRequest"]["approvalDigest"]
+
+
+@pytest.mark.parametrize(("pause", "code"), [("50", 0), ("0", 1)])
+def test_lower_fault_tolerance_is_difference(pause, code, tmp_path):
+    repository = create_base(
+        tmp_path, f"{CORRECT}node=kube-ovn-control-plane4\n{DELETE}".replace("delete", "delete --wait=false")
+    )
+    repository.edit("runbooks/timing.env", "60", pause)
+    result = gate(repository, code, *ONE_RUN, "--members", "5")
+    assert (result["stories"], len(result["against"]["worse"])) == ([], code)
+
+
+@pytest.mark.parametrize(
+    ("module", "skipped", "code"),
+    [(".rules", "no step", 0), (".rules", "ovs-ovn", 1), ("runbooks.rules", "ovs-ovn", 1)],
+    ids=["harmless", "harmful", "absolute-import"],
+)
+def test_unsafe_python_procedure_does_not_hide_wrong_final_state(module, skipped, code, tmp_path):
+    files = {"runbooks/shrink.py": DOCUMENTED.replace(".rules", module), "runbooks/rules.py": RULES}
+    repository = create_repository(tmp_path, files, *RELEASES)
+    repository.edit("runbooks/rules.py", "nothing", skipped)
+    result = gate(repository, code, "--faults", "crash", "--runs", "4")
+    failures = result["stories"] if code else result["pullRequest"]["inherited"]
+    assert failures[0]["verdict"] == "unsafe"
+
+
+def test_summary_starts_with_failure_line_fix_and_working_replay(tmp_path, monkeypatch):
+    repository = create_base(tmp_path, CORRECT, {"runbooks/first.sh": CORRECT})
+    repository.edit("runbooks/first.sh", "node=", "# Reviewed.\nnode=")
+    repository.edit(SCRIPT, CHECK, "")
+    gate(repository, 1, *NODE_LOSS)
+    failure = repository.read_results()[1]["stories"][0]
+    lead = read_visible_summary(repository).partition("first.sh")[0]
+    assert lead.startswith(f"### {SCRIPT}: failed")
+    assert f"{SCRIPT}:5" in lead
+    assert failure["explanation"]["fix"] in lead
+    assert not re.search(r"\bDB\b|\b0 s", lead)
+    monkeypatch.chdir(repository.project)
+    assert ovnswap(*shlex.split(re.search(r"```sh\novnswap (.*)", lead)[1])).exit_code == 1
+
+
+def test_cases_depend_on_neither_base_nor_workers_nor_timeout(tmp_path):
+    repository = create_base(tmp_path, CORRECT)
+    repository.edit(SCRIPT, "node=", f"{ANNOTATE}node=")
+    first = gate(repository, 0, "--faults", "crash")
+    repository.git("update-ref", "refs/remotes/origin/main", "HEAD")
+    repository.edit(SCRIPT, "node=", "# Reviewed.\nnode=")
+    second = gate(repository, 0, "--faults", "crash", "--jobs", "2", "--time-budget", "1h")
+    assert first["pullRequest"]["casesDigest"] == second["pullRequest"]["casesDigest"]
+
+
+def test_scheduled_search_fails_for_unchanged_procedure(tmp_path):
+    repository = create_base(tmp_path, LEFT_PAUSED)
+    short = "--runs 1 --jobs 1 --replays 0"
+    process = repository.run_workflow(job_name="search", function_options=short, file_options=short)
+    verdicts = {result["subject"]: result["verdict"] for result in repository.read_results()}
+    assert (process.returncode, verdicts[SCRIPT], verdicts["runbooks.ours:remove"]) == (1, "failed", "passed")

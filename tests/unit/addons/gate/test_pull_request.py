@@ -1,0 +1,198 @@
+"""Tests of the fixed list of cases and of inherited failures. The runs themselves are scripted."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import takewhile
+
+import pytest
+
+from harness.addons.gate._baselines.approvals import PullRequestApproval, apply_approvals
+from harness.addons.gate._baselines.base_runs import BaseRuns
+from harness.addons.gate._baselines.fault_mapping import map_faults
+from harness.addons.gate._baselines.inheritance import explain_new_failure
+from harness.addons.gate._settings import PullRequest
+from harness.addons.gate.engine import GateSettings, StageRunner
+from harness.addons.gate.report.github import format_annotations, format_job_summary
+from harness.addons.gate.report.junit import format_junit
+from harness.addons.gate.report.page import gate_page
+from harness.addons.gate.report.text import format_gate_report
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED
+from harness.addons.gate.stages import StageCase, build_stages
+from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.cluster._runs.explanation import Explanation
+from harness.invariants import Violation
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.single_run import Verdict
+from harness.report.page import render
+from tests.support.cli import ovnswap
+from tests.support.gate import succeed
+
+(SUBJECT,) = built_in_subjects("guarded:remove")
+VARIANT = SUBJECT.select_clusters()[0]
+CASE = Case(PlanRequest("guarded", "remove", "old"))
+SETTINGS = GateSettings(budget=1000, pull_request=PullRequest())
+OLD, NEW = (Subject("a.md", "remove", file="a.md", data=data) for data in (b"old", b"new"))
+
+
+def generate_faults():
+    for step in (1, 2, 3):
+        for node in "abc":
+            case = replace(CASE, hits=(PlannedFault(step, Position.BEFORE, "crash", node),))
+            yield StageCase("faults", VARIANT, case, 3, is_revealing=(step, node) == (2, "c"))
+
+
+STAGES = build_stages(
+    lambda: iter([StageCase("calm", VARIANT, CASE)]),
+    lambda: iter([StageCase("corpus", VARIANT, replace(CASE, moved=True))]),
+    lambda: (StageCase("schedules", VARIANT, replace(CASE, seed=seed)) for seed in range(40)),
+    generate_faults,
+    lambda: iter([StageCase("pairs", VARIANT, replace(CASE, pace=1))]),
+    (),
+)
+
+
+def violate(*properties, case=CASE, **fields):
+    reasons = tuple(str(Violation(name, "details")) for name in properties)
+    return replace(succeed(case), **{"verdict": Verdict.UNSAFE, "reasons": reasons, "without": 40.0, **fields})
+
+
+def lose_quorum(case):
+    return violate("P2", case=case)
+
+
+def stall(case, seconds=100.0):
+    if case.hits:
+        return succeed(case)
+    return replace(succeed(case), stalls=(0.0, seconds), stall_explanation=Explanation("sb stalls"))
+
+
+def gate(simulate=succeed, simulate_base=succeed, *, seconds_per_run=1, budget=1000):
+    started = []
+    settings = replace(SETTINGS, budget=budget, clock=lambda: len(started) * seconds_per_run)
+
+    def run(cases, simulate=simulate):
+        for case in takewhile(lambda _: not settings.is_expired(0), cases):
+            started.append(case)
+            yield simulate(case)
+
+    base = BaseRuns(
+        SUBJECT, SUBJECT, lambda cases, *_: ((old.case, old) for old in run(cases, simulate_base)), settings
+    )
+    runner = StageRunner(STAGES, settings, lambda *_: None, 0, base=base)
+    runner.run_cases(run)
+    return runner.result(SUBJECT, "")
+
+
+def test_fixed_list_does_not_depend_on_speed():
+    fast, slow = gate(), gate(seconds_per_run=45)
+    assert fast.pull_request == slow.pull_request
+    runs = {stage.name: stage.total_runs for stage in slow.stages}
+    assert runs == {"calm": 1, "schedules": 16, "faults": 4, "corpus": 1, "pairs": 0}
+    assert (slow.verdict, slow.coverage_level) == (PASSED, "first-round")
+
+
+@pytest.mark.parametrize(("simulate", "runs"), [(succeed, 22), (lose_quorum, 44)])
+def test_timeout_at_any_run_is_inconclusive(simulate, runs):
+    assert {gate(simulate, simulate, budget=budget).verdict for budget in range(1, runs)} == {INCONCLUSIVE}
+    assert gate(simulate, simulate, budget=runs + 1).verdict == PASSED
+
+
+def test_stall_of_plan_is_inherited_unless_it_is_longer():
+    assert gate(stall, stall).verdict == PASSED
+    assert gate(stall, lambda case: stall(case, 30.0)).verdict == FAILED
+    assert gate(stall, succeed).verdict == FAILED
+
+
+@pytest.mark.parametrize("simulate", [stall, lose_quorum])
+def test_every_format_shows_inherited_failure_with_replay(simulate):
+    results = [gate(simulate, simulate)]
+    lines = (format_gate_report(results), format_gate_report(results, details=False), format_annotations(results))
+    for report in (
+        *map("\n".join, lines),
+        format_job_summary(results),
+        format_junit(results),
+        render(gate_page(results)),
+    ):
+        assert "inherited" in report
+        assert "ovnswap rehearse" in report
+
+
+@pytest.mark.parametrize(
+    ("run", "is_inherited"),
+    [
+        (violate("P1", "P2"), True),
+        (violate("P2", without=5.0), True),
+        (violate("P2", without=62.0), True),
+        (violate("P2", without=63.0), False),
+        (violate("P2", "P5"), False),
+        (violate("P1", "P1"), False),
+        (violate("P2", leftovers=(str(Violation("P9", "details")),)), False),
+        (violate("P2", ends_without_quorum=True), False),
+        (violate("P2", lowest=0), False),
+        (violate("P2", stalls=(30.0, 100.0)), False),
+        (violate("P2", stalls=(0.0, 150.0)), False),
+        (violate("P2", stalls=(0.0, 150.0), northd_backoff=30.0), True),
+        (violate("P2", at_zero=100.0), False),
+    ],
+)
+def test_failure_is_inherited_only_if_base_fails_as_badly(run, is_inherited):
+    assert (not explain_new_failure(run, violate("P1", "P2", stalls=(0.0, 100.0)))) == is_inherited
+
+
+def test_incomplete_change_is_new_if_script_no_longer_reports_error():
+    silent, reported = (violate("P9", verdict=Verdict.STUCK, ends=(code,)) for code in "01")
+    assert explain_new_failure(silent, reported)
+    assert not explain_new_failure(reported, silent)
+
+
+@pytest.mark.parametrize(
+    ("fault", "steps", "expected"),
+    [
+        ("0:before", "xabc", ["0:before"]),
+        ("3:tolerance=0", "xabc", ["2:tolerance=0"]),
+        ("2:during", "ac", ["3:during"]),
+        ("2:during", "axc", ["2:during"]),
+        ("2:during", "axbc", ["1:after", "2:before"]),
+        ("1:after", "xabc", ["0:before", "1:before"]),
+        ("4:before", "abcx", ["3:after"]),
+        ("3:during", "axyc", ["2:during", "1:after", "3:before"]),
+    ],
+)
+def test_fault_follows_its_step_to_base(fault, steps, expected):
+    placements = map_faults([PlannedFault.parse(f"{fault}:crash@a")], steps, "abc", first_step=0)
+    assert [str(hit) for (hit,) in placements] == [f"{position}:crash@a" for position in expected]
+
+
+def approve(result, digest="", subject=NEW):
+    settings = replace(SETTINGS, pull_request=PullRequest({digest: "ticket 3"}))
+    return PullRequestApproval(subject, OLD, settings).apply(result)
+
+
+def test_released_approval_covers_difference_but_no_failure():
+    slower = replace(gate(), subject=NEW, regressions=("slower",))
+    digest = apply_approvals(slower, OLD, SETTINGS.profiles, {}).approval_digest
+    assert approve(slower, digest).verdict == PASSED
+    assert approve(gate(lose_quorum), digest).verdict == FAILED
+
+
+def test_approval_covers_neither_lost_write_nor_other_cluster():
+    failed = gate(lambda case: lose_quorum(case) if case.hits else succeed(case))
+    digest = approve(failed).approval_digest
+    assert approve(failed, digest).verdict == PASSED
+    assert approve(failed, digest, replace(NEW, member_counts=(5,))).verdict == FAILED
+    lost = gate(lambda case: violate("P2", "S17", case=case) if case.hits else succeed(case))
+    assert approve(lost, digest).verdict == FAILED
+
+
+def test_summary_shows_name_of_procedure_as_text():
+    result = replace(gate(), subject=replace(SUBJECT, label="[a](b)<i>*c*"))
+    assert format_job_summary([result]).startswith(r"### \[a\](b)&lt;i&gt;\*c\*:")
+
+
+@pytest.mark.parametrize("mode", ["--as-is", "--mutants", "--controller=true"])
+def test_pull_request_is_rejected_in_mode_that_would_ignore_it(mode):
+    result = ovnswap("gate", "guarded:remove", "--pull-request", mode)
+    assert result.exit_code == 2
+    assert "--pull-request" in result.stderr
