@@ -59,6 +59,8 @@ class PlannedFault:
     trouble: str
     node: str = ""
     tolerance: int = field(default=0, repr=False)  # The order of the runs is derived from repr() and must not change.
+    delay: float = field(default=0.0, repr=False)
+    """The simulated seconds by which a fault follows a script's change. Only the gate sets it, in a baseline's runs."""
 
     def __str__(self) -> str:
         position = f"tolerance={self.tolerance}" if self.position is Position.TOLERANCE else self.position.value

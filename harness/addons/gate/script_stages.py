@@ -298,7 +298,7 @@ class _ScriptRunner:
         self.base: BaseRuns | None = None
 
     def find_run(self, case: Case) -> ScriptRun:
-        """Return the run of ``case``. Run it now if it belongs to another shard."""
+        """Return the run of ``case``. Run it now if it is not one of the cases of this gate."""
         if case in self._results:
             return self._results[case]
         if case not in self._uncounted_results:

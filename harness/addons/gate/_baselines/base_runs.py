@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from harness.addons.gate._baselines.compare import BaselineRunner
 from harness.addons.gate._baselines.inheritance import explain_new_failure, has_finished, has_lost_writes
@@ -11,6 +12,13 @@ from harness.addons.gate._settings import GateSettings
 from harness.addons.gate.subject import Subject
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.statistics import failure_key
+
+OTHER_SEEDS = range(101, 109)
+"""The seeds of the schedules with which the base repeats a case before its failure counts as new.
+
+Even a harmless edit shifts the probes and elections, so an old bug can appear in other cases than before.
+"""
 
 
 class BaseRuns:
@@ -39,10 +47,31 @@ class BaseRuns:
         reasons = {run.case: "a lost write is never inherited" for run in failed if has_lost_writes(run)}
         others = [run for run in failed if run.case not in reasons]
         self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
-        return reasons | {run.case: self._explain(run) for run in others if run.case in self._results}
+        confirmed = set()
+        # Reports show the shortest run of each kind of failure. Once that is new, further schedules change no verdict.
+        for run in sorted(others, key=lambda run: (len(run.case.hits), len(run.story))):
+            reason = self._explain(run, run.case)
+            if reason and failure_key(run) not in confirmed:
+                if self._fails_with_other_schedule(run, should_stop):
+                    reason = ""
+                else:
+                    confirmed.add(failure_key(run))
+            if should_stop():
+                break
+            reasons[run.case] = reason
+        return reasons
 
-    def _explain(self, run: RunSummary) -> str:
-        reasons = [explain_new_failure(run, base) for base in self._results[run.case]]
+    def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
+        for seed in OTHER_SEEDS:
+            case = replace(run.case, seed=seed)
+            self._run_missing([case], 1, should_stop)
+            if not self._explain(run, case):
+                return True
+        return False
+
+    def _explain(self, run: RunSummary, case: Case) -> str:
+        """Return how ``run`` is worse than the base's runs of ``case``, or "" if one of them fails as badly."""
+        reasons = [explain_new_failure(run, base) for base in self._results.get(case, ())]
         if not reasons:
             return "the base cannot run this case, or its run is exempt"
         return reasons[0] if all(reasons) else ""
@@ -61,6 +90,8 @@ class BaseRuns:
 
     def _run_missing(self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> None:
         results = {case: list[RunSummary]() for case in cases if case not in self._results}
+        if not results or should_stop():
+            return
         for case, summary in self._run(list(results), jobs, should_stop):
             results[case].append(summary)
         if not should_stop():  # Otherwise, a missing run would look like a case that the base cannot run.

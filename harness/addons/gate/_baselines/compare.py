@@ -121,6 +121,8 @@ def add_baseline_runs(
 ) -> None:
     """Run ``baseline`` on cases from the procedure's ``runs``, and record the comparison in ``result``."""
     shown = {failure.shortest_run.case for failure in result.failures[:MAX_DETAILED_FAILURES]}
+    if result.pull_request is not None:
+        shown = set()  # Each failure has its own comparison with the base.
     selected = {run[2].case: run for run in runs if run[0] == "calm" or run[2].case in shown}
     pairs: list[tuple[_Run, _Run]] = []
     for case, summary in run_baseline(list(selected), jobs, should_stop):

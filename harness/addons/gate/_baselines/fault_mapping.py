@@ -11,14 +11,21 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 
 
 def map_faults(
-    faults: Sequence[PlannedFault], steps: Sequence[str], baseline_steps: Sequence[str], *, first_step: int
+    faults: Sequence[PlannedFault],
+    steps: Sequence[str],
+    baseline_steps: Sequence[str],
+    *,
+    first_step: int,
+    times: Sequence[float] = (),
 ) -> list[tuple[PlannedFault, ...]]:
     """Return each placement of ``faults`` in the baseline that corresponds to their placement in the procedure.
 
     ``steps`` and ``baseline_steps`` describe the steps of a plan, or the changes of a script. ``first_step`` is the
-    step number of a fault that precedes the whole procedure.
+    step number of a fault that precedes the whole procedure. ``times`` has the time of each of a script's changes.
     """
-    return list(product(*(_map_fault(fault, steps, baseline_steps, first_step=first_step) for fault in faults)))
+    return list(
+        product(*(_map_fault(fault, steps, baseline_steps, first_step=first_step, times=times) for fault in faults))
+    )
 
 
 def group_cases(pairs: Iterable[tuple[Case, Case]]) -> dict[Case, list[Case]]:
@@ -30,7 +37,7 @@ def group_cases(pairs: Iterable[tuple[Case, Case]]) -> dict[Case, list[Case]]:
 
 
 def _map_fault(
-    fault: PlannedFault, steps: Sequence[str], baseline_steps: Sequence[str], *, first_step: int
+    fault: PlannedFault, steps: Sequence[str], baseline_steps: Sequence[str], *, first_step: int, times: Sequence[float]
 ) -> list[PlannedFault]:
     if fault.step == first_step and fault.position is Position.BEFORE:
         return [fault]
@@ -43,12 +50,12 @@ def _map_fault(
         # The step may be an edited one, counted from either end of the edit.
         counterparts = (old_start + (index - start), old_end - (end - index))
         candidates = [replace(fault, step=old + 1) for old in counterparts if old_start <= old < old_end]
-        # It may also be new. Its place in the baseline is then a gap, which can contain a check or a wait. A fault
-        # can be injected only at the ends of that gap.
+        # It may also be new. Its place in the baseline is then a gap, which can contain a check or a wait.
         if old_start == 0:
             candidates.append(PlannedFault(first_step, Position.BEFORE, fault.trouble, fault.node))
         else:
-            candidates.append(PlannedFault(old_start, Position.AFTER, fault.trouble, fault.node))
+            delay = times[index] - times[start - 1] if times and fault.node else 0.0
+            candidates.append(PlannedFault(old_start, Position.AFTER, fault.trouble, fault.node, delay=delay))
         if old_end < len(baseline_steps):
             candidates.append(PlannedFault(old_end + 1, Position.BEFORE, fault.trouble, fault.node))
         return list(dict.fromkeys(candidates))

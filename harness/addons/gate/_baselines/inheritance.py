@@ -57,7 +57,7 @@ def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
         yield "it ends with quorum"
     if run.verdict is Verdict.STUCK and has_finished(run) and not has_finished(base):
         yield "it does not report success"
-    if run.lowest < base.lowest:
+    if base.lowest >= 0 and run.lowest < base.lowest:  # Without quorum, a further stopped member changes nothing.
         yield f"the lowest fault tolerance fell from {base.lowest} to {run.lowest}"
     for label, now, before, margin in _list_durations(run, base):
         if now > before * MAX_DURATION_FACTOR + margin:

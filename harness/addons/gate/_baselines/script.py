@@ -64,8 +64,9 @@ class _ScriptBaseline:
         if self._find_run is None or own.spec.members != case.spec.members:
             return []
         faults = [replace(hit, node=nodes.get(hit.node, hit.node)) for hit in case.hits]
-        changes = _identify_changes(self._find_run(replace(case, hits=())))
-        placements = map_faults(faults, changes, _identify_changes(self.fault_free_runs[own]), first_step=0)
+        new, old = self._find_run(replace(case, hits=())), self.fault_free_runs[own]
+        times = [change.at for change in new.changes]
+        placements = map_faults(faults, _identify_changes(new), _identify_changes(old), first_step=0, times=times)
         return [replace(own, hits=hits) for hits in placements]
 
     def _run(

@@ -658,7 +658,7 @@ class _RunSupervisor:
         self._actions.finish(request)
         for hit in self._hits:
             if hit.step == request.number and hit.position in (Position.DURING, Position.AFTER):
-                self._inject(hit, DURING_DELAY_SECONDS if hit.position is Position.DURING else 0.0)
+                self._inject(hit, DURING_DELAY_SECONDS if hit.position is Position.DURING else hit.delay)
         if not self._hits:
             self._observer.after(request)
         if request.number == self._last:
@@ -920,7 +920,7 @@ def _build_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, kind: 
 def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> None:
     """Wait for all scheduled faults, end those that would persist, and wait for nodes and pods to recover."""
     for hit in planned_faults:
-        clock.skip(DURING_DELAY_SECONDS + get_fault(hit.trouble).duration)
+        clock.skip(DURING_DELAY_SECONDS + hit.delay + get_fault(hit.trouble).duration)
         lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(hit.trouble).faults]
         for end in CLEARING_FAULTS:
             if end in lasting:

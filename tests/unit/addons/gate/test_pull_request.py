@@ -8,7 +8,7 @@ from itertools import takewhile
 import pytest
 
 from harness.addons.gate._baselines.approvals import PullRequestApproval, apply_approvals
-from harness.addons.gate._baselines.base_runs import BaseRuns
+from harness.addons.gate._baselines.base_runs import OTHER_SEEDS, BaseRuns
 from harness.addons.gate._baselines.fault_mapping import map_faults
 from harness.addons.gate._baselines.inheritance import explain_new_failure
 from harness.addons.gate._settings import PullRequest
@@ -97,6 +97,19 @@ def test_fixed_list_does_not_depend_on_speed():
 def test_timeout_at_any_run_is_inconclusive(simulate, runs):
     assert {gate(simulate, simulate, budget=budget).verdict for budget in range(1, runs)} == {INCONCLUSIVE}
     assert gate(simulate, simulate, budget=runs + 1).verdict == PASSED
+
+
+def test_failure_is_inherited_if_base_has_it_with_other_schedule():
+    assert (
+        gate(lose_quorum, lambda case: lose_quorum(case) if case.seed == OTHER_SEEDS[-1] else succeed(case)).verdict
+        == PASSED
+    )
+    assert gate(lose_quorum, succeed).verdict == FAILED
+
+
+def test_fault_at_new_change_keeps_its_distance_from_previous_change():
+    placements = map_faults([PlannedFault.parse("2:after:crash@a")], "axb", "ab", first_step=0, times=(1, 10, 40))
+    assert [(hit.step, hit.delay) for (hit,) in placements] == [(1, 9), (2, 0)]
 
 
 def test_stall_of_plan_is_inherited_unless_it_is_longer():
