@@ -1,4 +1,4 @@
-"""Compare the gate's fixed list for pull requests with a timed search, on correct procedures and twins with one bug.
+"""Compare the gate's fixed list for pull requests with a timed search, on procedures with and without a bug.
 
 Each version is gated against the correct one, on the shards of the workflow from ``ovnswap init``, until a shard does
 not pass. Run ``python -m bench.fixed_list``.
@@ -66,7 +66,7 @@ def run_shard(directory: Path, arguments: Sequence[str]) -> tuple[int, str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", help="Run only the pairs whose names contain one of these texts.")
+    parser.add_argument("names", nargs="*", help="Run only the pairs whose names contain one of these strings.")
     parser.add_argument("--version", choices=("twin", "correct"), default="twin")
     parser.add_argument("--mode", choices=MODES, action="append", help="Default: both.")
     parser.add_argument("--shards", type=int, default=SHARD_COUNT, help="Run only this many of the four shards.")
