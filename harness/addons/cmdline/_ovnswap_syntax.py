@@ -9,8 +9,11 @@ CHANGE_VERBS = ("remove", "add", "replace")
 """The verbs of ``ovnswap apply`` that change the membership."""
 APPLIES_CHANGE = re.compile(rf"\bovnswap apply (?:{'|'.join(CHANGE_VERBS)}) ")
 CLUSTER_OPTIONS = ("--backend", "--context", "--allow-cluster", "--kubeconfig", "--namespace")
-_VALUE_OPTIONS = (*CLUSTER_OPTIONS, "--wait", "--hold", "--output", "--with", "--backups", "--journal", "--report")
-_SHORT_OPTIONS = {"-n": "--namespace", "-o": "--output", "-y": "--yes"}
+_VALUE_OPTIONS = (
+    *CLUSTER_OPTIONS,
+    *("--wait", "--hold", "--output", "--with", "--backups", "--journal", "--report", "--accept-finding"),
+)
+_SHORT_OPTIONS = {"-n": "--namespace", "-o": "--output", "-v": "--verbose", "-y": "--yes"}
 
 
 def split_arguments(words: Sequence[str]) -> tuple[list[str], dict[str, str]]:

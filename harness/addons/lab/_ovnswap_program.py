@@ -1,4 +1,4 @@
-"""The lab's ``ovnswap`` program, which stops nodes and changes the membership for a script.
+"""The lab's ``ovnswap`` program, which reports the status, stops nodes and changes the membership for a script.
 
 It uses the checks and plans of the real commands. A script is the only client of its lab, so there is no lock. The
 program runs outside the sandbox, so it must never load a saved plan or a Python procedure.
@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE, CLUSTER_OPTIONS, split_arguments
+from harness.addons.lab._status_program import require_kube_backend, run_status
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.cluster import health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
-from harness.procedures import diagnosis
 from harness.procedures._stop import live as node_stop
 from harness.procedures._stop.checks import check_deletion, is_allowed, resolve_nodes, select_members
 from harness.procedures._stop.replication_watch import ReplicationWatch
@@ -49,11 +49,9 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
     changes.clock.begin_request()
     if tuple(words[:2]) == ("lock", "release"):
         return int(ExitCode.OK), ""
-    if tuple(words[:2]) == ("status", "--exit-code"):
-        if is_allowed(diagnosis.findings(changes.cluster.view(), None)):
-            return int(ExitCode.OK), "safe to work\n"
-        return int(ExitCode.REFUSED), "NOT safe to work\n"
     try:
+        if tuple(words[:1]) == ("status",):
+            return run_status(changes, words)
         if APPLIES_CHANGE.match(shlex.join(["ovnswap", *words])):
             return int(ExitCode.OK), _apply_change(changes, words)
         command = _parse(words)
@@ -97,8 +95,7 @@ def _apply_change(changes: ChangeLog, words: Sequence[str]) -> str:
 
 def _parse(words: Sequence[str]) -> _StopCommand:
     unsupported = Unknown(
-        f"ovnswap {shlex.join(words)}: the lab supports only apply remove|add|replace|stop, check stop and "
-        "status --exit-code"
+        f"ovnswap {shlex.join(words)}: the lab supports only apply remove|add|replace|stop, check stop and status"
     )
     arguments, options = split_arguments(words)
     if options.keys() - _STOP_OPTIONS:
@@ -106,9 +103,7 @@ def _parse(words: Sequence[str]) -> _StopCommand:
     form = options.get("--output", "text")
     if arguments[:2] not in (["check", "stop"], ["apply", "stop"]) or form not in ("text", "json"):
         raise unsupported
-    if options.get("--backend", "kube") != "kube":
-        # On the user's machine, this would check a temporary lab and allow every stop.
-        raise BadInput(f"--backend {options['--backend']} does not check your cluster", todo="use --backend kube")
+    require_kube_backend(options.get("--backend", "kube"))
     wait = parse_seconds(options.get("--wait", "0"))
     if wait is None or not arguments[2:]:
         raise BadInput(f"invalid arguments: {shlex.join(words)}", todo="use: ovnswap check stop NODE... [--wait 10m]")
