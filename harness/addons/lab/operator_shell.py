@@ -18,6 +18,7 @@ from fake_kube.api_errors import Refusal
 from harness.addons.cmdline import kubectl_options as kubectl
 from harness.addons.cmdline.normalize import split_by_target
 from harness.addons.lab._ovnswap_program import run_ovnswap
+from harness.addons.lab._script_paths import SCRIPT_ROOT, choose_script_directory, join_path
 from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
@@ -29,7 +30,7 @@ from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
 
-HOME, CONTAINER_DB_DIRECTORY = "/script", "/etc/ovn"
+HOME, CONTAINER_DB_DIRECTORY = SCRIPT_ROOT, "/etc/ovn"
 """The directory of the script and its files, and the database directory in an ovn-central container."""
 STANDARD_DIRECTORIES = ("/var/tmp", "/var/log", "/var/lock", "/var/run", "/var/backups", "/run/lock")
 """Empty directories that scripts expect on any machine."""
@@ -55,8 +56,8 @@ def _raise_unsupported(message: str) -> None:
 class OperatorShell(ShellHooks):
     """An operator's shell session. Commands that need a real program raise :class:`Unknown`.
 
-    ``texts`` holds the files in :data:`HOME`, by name. ``here`` lists the nodes on which the commands run.
-    ``namespace`` is kubectl's default namespace.
+    ``texts`` holds the files by their path relative to ``home``, the initial working directory. ``here`` lists the
+    nodes on which the commands run. ``namespace`` is kubectl's default namespace.
     """
 
     def __init__(self, changes: ChangeLog, texts: Mapping[str, str], here: Sequence[str], namespace: str) -> None:
@@ -67,10 +68,11 @@ class OperatorShell(ShellHooks):
         self.objects = LabObjects(self.cluster, self.clock)
         self.in_process_kubectl = InProcessKubectl(changes, self.objects, self.containers, alone=True)
         self._files, self._in_program = FileTree(), False
-        for folder in (HOME, *STANDARD_DIRECTORIES):
+        self.home = choose_script_directory(texts)
+        for folder in (self.home, *STANDARD_DIRECTORIES):
             self._files.make_folder(folder)
         for name, text in texts.items():
-            self._files.write(f"{HOME}/{name}", text.encode())
+            self._files.write(join_path(self.home, name), text.encode())
         self.clients: dict[str, ShellProgram] = {"kubectl": self._kubectl, "ssh": self._ssh, "timeout": self._timeout}
         self.clients |= {"helm": self._script, "kubectl-ko": self._plugin, "ovnswap": self._ovnswap}
         programs = standard_programs(self.clock.sleep, "lab", lambda: self.clock.stamp(self.cluster.kube.now()))
@@ -78,7 +80,7 @@ class OperatorShell(ShellHooks):
             programs | self.clients, ProcessFiles(self._files), {"HOME": "/root"}, _raise_unsupported, watcher=self
         )
         self._start_time = self.cluster.now()
-        self.move(here, HOME)
+        self.move(here, self.home)
 
     def move(self, here: Sequence[str], folder: str) -> None:
         """Move the session to the nodes ``here``, with ``folder`` as the working directory."""

@@ -21,7 +21,6 @@ from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import (
     CONTAINER_DB_DIRECTORY,
     DEFAULT_VARIABLES,
-    HOME,
     NODE_PROGRAMS,
     OperatorShell,
     parse_ssh_arguments,
@@ -114,7 +113,7 @@ class RunbookInterpreter(OperatorShell):
         )
         self.containers.stubs = {stub.name: stub.run for stub in stubs}
         self.shell.programs = {**self.containers.stubs, **self.shell.programs}
-        self.node, self.page, self.file = node, page, f"{HOME}/{name}"
+        self.node, self.page, self.file = node, page, f"{self.home}/{name}"
         self.printed, self.terminal = bytearray(), Input()
         self.streams = Streams(self._print, self._print, self.terminal)
         self.locations: list[tuple[str, bool]] = [("", False)]
@@ -267,7 +266,7 @@ class RunbookInterpreter(OperatorShell):
             del self.locations[max(1, len(self.locations) - 1) :]
         else:
             return False
-        self._enter_location(HOME)
+        self._enter_location(self.home)
         return True
 
     # Running commands.
@@ -305,7 +304,7 @@ class RunbookInterpreter(OperatorShell):
             shell.files.make_folder(words[-1])
         is_remote = self.locations[-1][0] or call.name.endswith("-appctl") or "reboot" in words[:2]
         if self.page and not shell.place and is_remote and (program is None or call.name in NODE_PROGRAMS):
-            remote_command = f"cd {shell.files.cwd} && " * (shell.files.cwd != HOME) + shlex.join(words)
+            remote_command = f"cd {shell.files.cwd} && " * (shell.files.cwd != self.home) + shlex.join(words)
             code = await self.run_on_nodes(
                 call, remote_command.replace(CONTAINER_DB_DIRECTORY, self.cluster.spec.directory)
             )

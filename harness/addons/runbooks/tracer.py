@@ -355,7 +355,7 @@ class CommandTracer(RunbookInterpreter):
             pods = dict.fromkeys("<POD>" if host[0] == "<" else f"<POD@{host}>" for host in hosts)
             return [["kubectl", "exec", pod, "--", "ovs-appctl", *words[control + 1 :]] for pod in pods]
         paths = [word for word in self._substitute_placeholders([call.name, *call.words])[1:] if word[:1] != "-"]
-        paths = [path if files.cwd in (HOME, "/root", "/") else files.absolute(path) for path in paths]
+        paths = [path if files.cwd in (HOME, self.home, "/root", "/") else files.absolute(path) for path in paths]
         if call.name not in ("rm", "unlink", "mv", "cp") or not paths:
             if _is_ignored(words):
                 return []

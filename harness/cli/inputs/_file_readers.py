@@ -24,7 +24,9 @@ class _Reader:
         path = Path(os.path.realpath(name))
         if any(path.is_relative_to(known) for known in self.paths):
             return True
-        # A deleted file, or one outside the reader's directory, appears only in the text.
+        # A deleted file appears only in the text, where its directory may be a variable.
+        if not os.path.lexists(name) and self.sources(name):
+            return True
         relative = os.path.relpath(name, os.path.dirname(self.name) or os.curdir)
         return re.search(rf"(?<![\w.-]){re.escape(relative)}(?![\w-])", self.text) is not None
 

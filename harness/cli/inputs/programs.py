@@ -85,7 +85,7 @@ def check_single_procedure(content: bytes, name: str, label: str) -> None:
 
 
 def calls_other_files(name: str) -> bool:
-    """Return whether the program ``name`` can run on this machine and calls other files next to it.
+    """Return whether the program ``name`` can run on this machine and calls other files of its repository.
 
     Such a program can change a cluster even if it has no cluster commands of its own.
     """

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from harness.addons.lab._script_paths import choose_script_directory, join_path
 from harness.addons.lab._stubs import Stub
 from harness.addons.lab.state_dirs import install_programs
 
@@ -43,14 +44,15 @@ def mount_stubs(stubs: Sequence[Stub], folder: Path, visible_paths: Mapping[str,
 def _list_mount_points(name: str, visible_paths: Mapping[str, Path]) -> Iterator[str]:
     """Yield the stub's own path and those of the real program, which a script may compute at run time."""
     yield f"/lab/programs/{name}"
+    home = choose_script_directory(visible_paths)
     if not any(Path(relative).parts[0] == name for relative in visible_paths):
-        yield f"/script/{name}"
+        yield join_path(home, name)
     for relative, source in visible_paths.items():
         if source.is_dir():
             files = (file for file in source.rglob(name) if file.is_file() and not file.is_symlink())
-            yield from (f"/script/{relative}/{file.relative_to(source)}" for file in files)
+            yield from (join_path(home, f"{relative}/{file.relative_to(source)}") for file in files)
         elif Path(relative).name == name:
-            yield f"/script/{relative}"
+            yield join_path(home, relative)
     for directory in _PROGRAM_DIRECTORIES:
         installed = Path(directory, name).resolve()
         # A link to a file with an unrelated name, such as busybox, shares that file with other programs.

@@ -821,7 +821,7 @@ async def source(call: ProgramCall) -> int:
     if call.name == "eval":
         return await call.shell.include(" ".join(call.words), call.streams)
     if not call.shell.files.is_file(call.words[0]):
-        raise Unknown(f"{call.words[0]}: file not found next to the script")
+        raise Unknown(f"{call.words[0]}: file not found in the script's directory or repository")
     text = (await _read_input(call, call.words[:1])).decode(errors="replace")
     try:
         return await call.shell.include(text, call.streams, (call.shell.files.absolute(call.words[0]), 1))

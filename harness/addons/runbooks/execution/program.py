@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
@@ -12,6 +13,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from harness.addons.cmdline._ovnswap_syntax import find_changed_nodes
+from harness.addons.lab._script_paths import SCRIPT_ROOT, choose_script_directory, count_parents, join_path
 from harness.addons.lab._stubs import get_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox._stub_mounts import mount_stubs, rewrite_stub_paths
@@ -112,6 +114,7 @@ class PreparedProgram:
             command = ["bash", "/script/page.sh"]
         command[0] = "bash" if command[0] == "sh" else command[0]
         visible, texts = find_called_files(path, content)
+        command[1] = command[1].replace(SCRIPT_ROOT, choose_script_directory(visible), 1)
         if command[0] == "ansible-playbook" and (
             inventory := next(filter(INVENTORY_FILE_PATTERN.fullmatch, visible), None)
         ):
@@ -119,13 +122,23 @@ class PreparedProgram:
         root = path.parents[2] if path.parent.parts[-2:] == (".github", "workflows") else path.parent
         return cls(path, root, [*command, *arguments], {"": content, **texts}, visible, here, numbers, rebuilds, page)
 
+    @property
+    def directory(self) -> str:
+        """The program's directory inside the lab, which is also its initial working directory."""
+        return choose_script_directory(self.visible_paths)
+
     def for_interpreter(self) -> tuple[PreparedProgram, list[SourceCommand]]:
         """Return this program and its commands in the form that the built-in interpreter runs.
 
         The commands of a runbook keep their original line numbers.
         """
+        # The interpreter gets only the files that were read, so only those may determine the program's directory.
+        depth = max(map(count_parents, self.file_contents))
+        visible = {name: path for name, path in self.visible_paths.items() if count_parents(name) <= depth}
+        command = ["bash", f"{choose_script_directory(visible)}/{self.path.name}", *self.command[2:]]
+        program = replace(self, command=command, visible_paths=visible)
         if not self.runbook_text:
-            return self, [SourceCommand(1, rewrite_script_paths(self.file_contents[""], self.visible_paths))]
+            return program, [SourceCommand(1, rewrite_script_paths(self.file_contents[""], visible))]
         parts = [
             part
             for part in markdown_page.parse_runbook_parts(self.runbook_text)
@@ -133,10 +146,7 @@ class PreparedProgram:
         ]
         lines = {part.line + at: line for part in parts for at, line in enumerate(part.text.split("\n"))}
         script = "\n".join(lines.get(at + 1, "") for at in range(max(lines)))
-        command = ["bash", f"/script/{self.path.name}"]
-        return replace(
-            self, command=command, file_contents={**self.file_contents, "": script}, source_line_numbers=()
-        ), parts
+        return replace(program, file_contents={**self.file_contents, "": script}, source_line_numbers=()), parts
 
     def mount_options(self, folder: Path) -> list[str]:
         """Return the bubblewrap options that mount the program and the files that it uses at /script.
@@ -148,7 +158,7 @@ class PreparedProgram:
         options = [
             word
             for name, source in self.visible_paths.items()
-            for word in ("--ro-bind", str(source), f"/script/{name}")
+            for word in ("--ro-bind", str(source), join_path(self.directory, name))
         ]
         for number, (name, text) in enumerate(self.file_contents.items()):
             rewritten = rewrite_script_paths(_CALL_BY_PATH_PATTERN.sub(r"/lab/programs/\1", text), self.visible_paths)
@@ -158,17 +168,22 @@ class PreparedProgram:
             if not name or rewritten != text or text.startswith("#!"):
                 (copy := folder / f"script{number}").write_text(rewritten, encoding="utf-8")
                 copy.chmod(0o755)
-                options += ["--ro-bind", str(copy), f"/script/{name or Path(self.command[1]).name}"]
+                options += ["--ro-bind", str(copy), join_path(self.directory, name or Path(self.command[1]).name)]
         # The reboot module waits for its node, so a single fork would hide that all nodes reboot concurrently.
         if any(_REBOOT_MODULE.search(text) for text in self.file_contents.values()):
             options += ["--setenv", "ANSIBLE_FORKS", str(_DEFAULT_ANSIBLE_FORKS)]
-        return [*options, *mount_stubs(get_stubs(), folder, self.visible_paths), "--chdir", "/script"]
+        return [*options, *mount_stubs(get_stubs(), folder, self.visible_paths), "--chdir", self.directory]
 
     def find_file_name(self, file: str) -> str | None:
         """Return the key in ``file_contents`` for the path ``file`` from a call stack, or None if it is unknown."""
         if not file or file == self.command[1]:
             return ""
-        return next((name for name in self.file_contents if name and f"/{file}".endswith(f"/{name}")), None)
+        directory = self.directory
+        names = {join_path(directory, name): name for name in self.file_contents if name}
+        if (path := join_path(directory, file)) in names:
+            return names[path]
+        # After a cd, the path is relative to an unknown directory.
+        return next((name for name in names.values() if path.endswith(f"/{name.lstrip('./')}")), None)
 
     def locate_request(self, request: RecordedRequest) -> RecordedRequest:
         """Return the API request ``request`` with its call stack reduced to the one file and line that issued it.
@@ -229,7 +244,7 @@ class PreparedProgram:
             if self.source_line_numbers and not request.file
             else request.lines
         )
-        return replace(request, lines=lines, files=(request.file and str(self.root / request.file),))
+        return replace(request, lines=lines, files=(request.file and os.path.normpath(self.root / request.file),))
 
 
 @lru_cache(maxsize=8)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterable
@@ -10,6 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.lab._script_paths import choose_script_directory
+from harness.addons.runbooks.formats._file_references import FileReferences
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.errors import BadInput
 from harness.report._exports.cluster_identity import remove_cluster_check
@@ -163,47 +164,49 @@ def interpreter_command(path: Path, content: str) -> list[str]:
 
 
 def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
-    """Find the files below the directory of ``path`` that the script ``content`` refers to.
+    """Find the files in the repository of ``path`` that the script ``content`` refers to.
 
-    Return two mappings by relative name: the real path of each file or directory, and the text of each file that was
-    read. References are followed transitively, for example to libraries, manifests and roles. For a playbook, its
-    variable files and inventory are included. Hidden files are skipped.
+    Return two mappings by name: the real path of each file or directory, and the text of each file that was read. Names
+    are relative to the script's directory, and can start with ``../``. References are followed transitively, for
+    example to libraries, manifests and roles. For a playbook, its variable files and inventory are included. Hidden
+    files are skipped. Outside a Git repository, only the files below the script's directory are found.
     """
-    root = path.resolve().parent
-    root = root.parents[1] if root.parts[-2:] == (".github", "workflows") else root
-    siblings = {entry.name for entry in root.iterdir() if not entry.name.startswith(".")} - {path.name}
+    references = FileReferences(path)
     if interpreter_command(path, read_script(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
-        content += " ".join([" group_vars host_vars", *filter(INVENTORY_FILE_PATTERN.fullmatch, sorted(siblings))])
-    paths, texts, unread = dict[str, Path](), dict[str, str](), [content]
+        inventories = filter(INVENTORY_FILE_PATTERN.fullmatch, sorted(references.siblings))
+        content += " ".join([" group_vars host_vars", *inventories])
+    paths, texts, unread = dict[str, Path](), dict[str, str](), [("", content)]
     while unread:
-        for word in dict.fromkeys(re.findall(r"\w[\w./-]*", unread.pop())):
-            parts = Path(word).parts
-            names = ["/".join(parts[at:]) for at, part in enumerate(parts) if part in siblings and part != "roles"]
-            for name in names + [f"roles/{word.removeprefix('roles/')}"] * ("roles" in siblings):
-                resolved = (root / name).resolve()
-                if (
-                    name in paths
-                    or root not in resolved.parents
-                    or not os.access(resolved, os.R_OK)
-                    or "/." in f"/{name}"
-                ):
-                    continue
-                paths[name] = resolved
-                is_ansible = name.startswith(("roles/", "group_vars", "host_vars", "inventory"))
-                for file in (
-                    sorted(resolved.rglob("*.y*ml" if is_ansible else "[!.]*.sh")) if resolved.is_dir() else [resolved]
-                ):
-                    inside = root in file.resolve().parents and file.is_file() and os.access(file, os.R_OK)
-                    if inside and file.stat().st_size < MAX_CALLED_FILE_BYTES and len(texts) < MAX_CALLED_FILES:
-                        unread.append(texts.setdefault(str(name / file.relative_to(resolved)), read_script(file)))
+        source, text = unread.pop()
+        if references.add_parent_directories(source, text):
+            # A library can define the directory that an earlier file uses.
+            unread = [("", content), *texts.items()]
+        for name in references.find(source, text):
+            if name in paths:
+                continue
+            paths[name] = (references.directory / name).resolve()
+            for file_name, file in _list_source_files(name, paths[name]):
+                is_readable = references.can_read(file_name) and file.is_file()
+                if is_readable and file.stat().st_size < MAX_CALLED_FILE_BYTES and len(texts) < MAX_CALLED_FILES:
+                    unread.append((file_name, texts.setdefault(file_name, read_script(file))))
     return paths, texts
+
+
+def _list_source_files(name: str, path: Path) -> list[tuple[str, Path]]:
+    """Return the name and path of the file ``path``, or of each script or Ansible file if it is a directory."""
+    if not path.is_dir():
+        return [(name, path)]
+    is_ansible = name.lstrip("./").startswith(("roles/", "group_vars", "host_vars", "inventory"))
+    files = sorted(path.rglob("*.y*ml" if is_ansible else "[!.]*.sh"))
+    return [(str(name / file.relative_to(path)), file) for file in files]
 
 
 def rewrite_script_paths(text: str, names: Iterable[str]) -> str:
     """Rewrite absolute paths of the files ``names``, such as /opt/ovn/restart.sh, to their location in /script."""
+    names = list(names)
     alternatives = "|".join(map(re.escape, names)) or r"\0"
     directories = r"(?<![\w./})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?"
-    return re.sub(rf"{directories}/({alternatives})(?![\w.-])", r"/script/\1", text)
+    return re.sub(rf"{directories}/({alternatives})(?![\w.-])", rf"{choose_script_directory(names)}/\1", text)
 
 
 def read_script(path: Path) -> str:

@@ -1,5 +1,6 @@
 """An Ansible callback plugin that reports the current task to the lab. Ansible loads it in the sandbox."""
 
+import os
 import secrets
 import subprocess
 from datetime import datetime, tzinfo
@@ -50,7 +51,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:
         file, _, line = task.get_path().rpartition(":")
-        self._task = f"task '{task.get_name()}' ({file.removeprefix('/script/')}:{line})"
+        self._task = f"task '{task.get_name()}' ({os.path.relpath(file) if file else file}:{line})"
         self._location, self._module = (line, file), task.action.rpartition(".")[2]
         programs.tell(self._location, "task", task.get_name())
 

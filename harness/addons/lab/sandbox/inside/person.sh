@@ -1,6 +1,6 @@
 # Simulate an operator who follows a runbook. After a kick, the operator polls the status until the server is gone.
 # After an injected fault, the operator stops at the first failed command, unless the runbook handles the failure.
-# Without a fault, the operator stops only at a rejected change.
+# Without a fault, the operator stops only at a rejected change or a refusal by ovnswap.
 trap '[[ ! -s /lab/hurt && ! -s /tmp/rejected ]] || ! grep -q "[1-9]" /tmp/code || builtin exit 1' ERR
 : >/tmp/code
 # Run a client, and record whether it rejected a change. Exit code 127 means that the lab does not support the command.
@@ -16,6 +16,14 @@ run_client() {
 helm() {
   run_client helm "$@"
   local code=$?
+  echo "$code" >/tmp/code
+  return "$code"
+}
+ovnswap() {
+  : >/tmp/rejected
+  command ovnswap "$@"
+  local code=$?
+  [[ $code = 0 || $code = 127 ]] || echo "$code" >/tmp/rejected
   echo "$code" >/tmp/code
   return "$code"
 }
@@ -83,5 +91,6 @@ container_tool() {
 }
 docker() { container_tool docker "$@"; }
 ctr() { container_tool ctr "$@"; }
-exit() { cd /script || return; }
+runbook_directory=$PWD
+exit() { cd "$runbook_directory" || return; }
 mkdir -p /etc/ovn "$OVNSWAP_LAB_DIRECTORY"
