@@ -444,7 +444,8 @@ def _build_outline_script(text: str, commands: Sequence[str]) -> str:
             )
             nodes[name] = sign
             lines.append(f"kubectl label node {name} kube-ovn/role{sign}{'master' * (sign == '=')}")
-    counts = re.findall(r"replicas\W{1,4}([1-9])\b", text) if lines else []
+    # The number in "replicas + 1" or "replicas >= 3" is not a replica count.
+    counts = re.findall(r"replicas(?! *[-+<>])\W{1,4}([1-9])\b", text) if lines else []
     lines += [f"kubectl scale deploy ovn-central --replicas={count}" for count in counts[-1:]]
     lines = lines or ["kubectl rollout restart deploy/ovn-central"]
     lines += [f"kubectl drain {name}" for name, sign in nodes.items() if not sign]
