@@ -1,0 +1,55 @@
+"""Tests for ``examples/maintenance/add-member.sh``, with and without its leadership transfers."""
+
+from __future__ import annotations
+
+import pytest
+
+from ci.pinned import V1_16_2
+from harness.addons.gate._scripts.explanation import explain_script_failure
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.cluster import Database
+from harness.cluster.spec import ClusterSpec
+from harness.rehearsal.case import PlannedFault, Position
+from harness.runner._explain import remedies
+from tests.support.cli import ovnswap
+from tests.support.gate_programs import in_a_sandbox
+from tests.support.paths import ROOT
+
+EXAMPLE = ROOT / "examples" / "maintenance" / "add-member.sh"
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
+NEW_NODE = SPEC.node_names()[3]
+SEEDS = range(1, 41)
+
+
+def run_seeds(text: str, way: str):
+    return (run_script(EXAMPLE, SPEC, seed=seed, arguments=[NEW_NODE], data=text.encode(), way=way) for seed in SEEDS)
+
+
+@pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
+def test_example_passes_if_new_member_wins_election(way: str) -> None:
+    for run in run_seeds(EXAMPLE.read_text(), way):
+        assert (run.code, run.verdict[1], run.refused) == (0, (), ()), run.output
+        if any("transfer-leadership" in call.typed for call in run.calls):
+            return
+    pytest.fail("the new member never became the leader of nb")
+
+
+def test_example_stalls_sb_without_transfers() -> None:
+    careless = EXAMPLE.read_text().replace("move_nb_leader || true", "true")
+    run = next(run for run in run_seeds(careless, INTERPRETED) if run.stall)
+    history = run.judged.history
+    assert (run.code, run.has_lost_quorum) == (0, False)
+    assert history.longest_stall(Database.NB) < 18 < history.without_backoff().longest_stall(Database.SB)
+    fix = explain_script_failure(run).fix
+    assert fix == remedies.MOVE_NB_LEADER.text
+
+
+def test_lint_does_not_infer_cluster_size_from_arithmetic() -> None:
+    result = ovnswap("lint", str(EXAMPLE), "--", NEW_NODE)
+    assert result.exit_code == 0, result.output
+
+
+def test_example_changes_nothing_if_member_is_down() -> None:
+    fault = PlannedFault(0, Position.BEFORE, "node-loss", SPEC.node_names()[1])
+    run = run_script(EXAMPLE, SPEC, [fault], arguments=[NEW_NODE])
+    assert (run.code, run.changes) == (3, ())
