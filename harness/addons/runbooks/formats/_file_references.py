@@ -93,7 +93,7 @@ class FileReferences:
             return
         for base in bases:
             name = join_path(base, literal)
-            # A plain word such as "backup" may equal a directory's name by chance.
+            # A plain word such as "backup" is usually not a path, even if a directory has that name.
             is_path = "/" in word or os.path.isfile(f"{self.directory}/{name}")
             if is_path and name != "roles" and self.can_read(name):  # Only the roles that a playbook names count.
                 yield name
