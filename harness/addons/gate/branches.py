@@ -6,6 +6,7 @@ still does not run is reported as ``NOT-REACHED``, which makes the verdict incon
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -162,7 +163,7 @@ def _describe_harm(run: ScriptRun) -> str:
 
 
 def _locate_command(path: Path, command: ChangingCommand) -> tuple[str, int]:
-    return str(path.parent / command.file if command.file else path), command.lines[0]
+    return os.path.normpath(path.parent / command.file if command.file else path), command.lines[0]
 
 
 def _report_harm(path: Path, command: ChangingCommand, broken_cluster: BrokenCluster, harm: str) -> LintFinding:

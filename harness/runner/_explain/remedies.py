@@ -78,7 +78,9 @@ UPDATE_CLIENTS_FIRST = Remedy(
 )
 MOVE_NB_LEADER = Remedy(
     "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
-    "cluster/failure-test transfer-leadership whenever it is the leader of nb"
+    "cluster/failure-test transfer-leadership whenever it is the leader of nb (see "
+    "examples/maintenance/add-member.sh). If your applications tolerate this stall, raise the gate's limit with "
+    "max-stall in ovnswap.toml"
 )
 UPDATE_LIST_BEFORE_KICK = Remedy(
     "on this release, the leader deletes its database if NODE_IPS lists a kicked member. Upgrade Kube-OVN, or remove "

@@ -42,6 +42,7 @@ def test_example_stalls_sb_without_transfers() -> None:
     assert history.longest_stall(Database.NB) < 18 < history.without_backoff().longest_stall(Database.SB)
     fix = explain_script_failure(run).fix
     assert fix == remedies.MOVE_NB_LEADER.text
+    assert all(word in fix for word in ("transfer-leadership", "max-stall", str(EXAMPLE.relative_to(ROOT))))
 
 
 def test_lint_does_not_infer_cluster_size_from_arithmetic() -> None:
