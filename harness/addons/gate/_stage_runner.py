@@ -91,6 +91,14 @@ class StageRunner:
         return [run for run in self._runs if not self._get_exemption(run)]
 
     @property
+    def comparable_runs(self) -> list[StageRun]:
+        """The runs whose metrics may be compared with the baseline's.
+
+        An inherited run with random delays is omitted, because the base may have its failure with another seed.
+        """
+        return [run for run in self.counted_runs if run[2].case.seed is None or not self._is_inherited(run)]
+
+    @property
     def _deciding_runs(self) -> list[StageRun]:
         """The runs that are neither exempt nor inherited."""
         return [run for run in self.counted_runs if not self._is_inherited(run)]

@@ -103,7 +103,7 @@ def _gate_plan(
         runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
     if base is not None:
-        add_baseline_runs(result, runs.counted_runs, base.baseline, base, settings.jobs, settings.should_stop)
+        add_baseline_runs(result, runs.comparable_runs, base.baseline, base, settings.jobs, settings.should_stop)
     counted = []
     for failure in name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)

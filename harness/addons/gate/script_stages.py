@@ -293,7 +293,7 @@ class _ScriptRunner:
             as_is.require_changes(script.path, self.first)
         notify(f"fault-free run: {as_is.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
-        self._counted_runs: list[StageRun] = []
+        self._comparable_runs: list[StageRun] = []
         self._uncounted_results: dict[Case, ScriptRun] = {}
         self.base: BaseRuns | None = None
 
@@ -361,7 +361,7 @@ class _ScriptRunner:
         settings, base = self._settings, self.base
         if base is None:
             return
-        add_baseline_runs(result, self._counted_runs, base.baseline, base, settings.jobs, settings.should_stop)
+        add_baseline_runs(result, self._comparable_runs, base.baseline, base, settings.jobs, settings.should_stop)
         result.step_changes = difference.lines
         result.findings = tuple(dict.fromkeys([*result.findings, *difference.findings]))
 
@@ -427,7 +427,7 @@ class _ScriptRunner:
         subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop, self._may_leave_incomplete)
         runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions, base=self.base)
         runs.run_cases(self._summaries, other_releases)
-        self._counted_runs = runs.counted_runs
+        self._comparable_runs = runs.comparable_runs
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
             check_missing_timeout(subject, outcome.last_call)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from harness.addons.gate._baselines.compare import BaselineRunner
-from harness.addons.gate._baselines.inheritance import explain_new_failure, has_finished, has_lost_writes
+from harness.addons.gate._baselines.inheritance import explain_new_failure, has_finished, has_lost_writes, is_failure
 from harness.addons.gate._baselines.read_files import find_shared_change, has_same_code
 from harness.addons.gate._settings import GateSettings
 from harness.addons.gate.subject import Subject
@@ -48,8 +48,9 @@ class BaseRuns:
         others = [run for run in failed if run.case not in reasons]
         self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
         confirmed = set()
-        # Reports show the shortest run of each kind of failure. Once that is new, further schedules change no verdict.
-        for run in sorted(others, key=lambda run: (len(run.case.hits), len(run.story))):
+        # Once a run is new, other schedules for the same kind of failure cannot change the verdict. Start with the
+        # simplest runs, because reports show those.
+        for run in sorted(others, key=lambda run: (len(run.case.hits), run.case.seed is not None, len(run.story))):
             reason = self._explain(run, run.case)
             if reason and failure_key(run) not in confirmed:
                 if self._fails_with_other_schedule(run, should_stop):
@@ -62,6 +63,9 @@ class BaseRuns:
         return reasons
 
     def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
+        is_normal_run = not run.case.hits and run.case.seed is None
+        if is_normal_run and not any(map(is_failure, self._results.get(run.case, ()))):
+            return False  # A failure that needed bad luck in the base is worse if it now occurs with the usual timing.
         for seed in OTHER_SEEDS:
             case = replace(run.case, seed=seed)
             self._run_missing([case], 1, should_stop)

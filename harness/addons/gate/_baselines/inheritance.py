@@ -26,6 +26,10 @@ _SUCCESSFUL_ENDS = ("done", "0")
 """The outcome of a plan that finished, and the exit code of a script that did."""
 
 
+def is_failure(run: RunSummary) -> bool:
+    return run.has_failed or has_unaccepted_stall(run)
+
+
 def has_lost_writes(run: RunSummary) -> bool:
     return any(violation.invariant in _LOST_WRITE_PROPERTIES for violation in run.violations)
 
@@ -38,7 +42,7 @@ def has_finished(run: RunSummary) -> bool:
 def explain_new_failure(run: RunSummary, base: RunSummary) -> str:
     """Return how the failed ``run`` is worse than the base's run of the same case, or "" if it is inherited."""
     is_refused_too = run.verdict is base.verdict is Verdict.REFUSED
-    if not (base.has_failed or has_unaccepted_stall(base) or is_refused_too):
+    if not (is_failure(base) or is_refused_too):
         return "the base passes this case"
     difference = next(_list_differences(run, base), "")
     return difference and f"the base also fails this case, but {difference}"

@@ -99,12 +99,13 @@ def test_timeout_at_any_run_is_inconclusive(simulate, runs):
     assert gate(simulate, simulate, budget=runs + 1).verdict == PASSED
 
 
-def test_failure_is_inherited_if_base_has_it_with_other_schedule():
-    assert (
-        gate(lose_quorum, lambda case: lose_quorum(case) if case.seed == OTHER_SEEDS[-1] else succeed(case)).verdict
-        == PASSED
-    )
-    assert gate(lose_quorum, succeed).verdict == FAILED
+def test_rare_failure_of_base_is_inherited_unless_it_now_occurs_with_usual_timing():
+    def fail_with(seed):
+        return lambda case: lose_quorum(case) if case.seed == seed else succeed(case)
+
+    assert gate(fail_with(3), fail_with(OTHER_SEEDS[-1])).verdict == PASSED
+    assert gate(fail_with(3), succeed).verdict == FAILED
+    assert gate(fail_with(None), fail_with(OTHER_SEEDS[-1])).verdict == FAILED
 
 
 def test_fault_at_new_change_keeps_its_distance_from_previous_change():
