@@ -152,9 +152,7 @@ class ScenarioExecutor(MonitoredExecutor):
         """Do not blame the scenario's changes for a quorum loss that ``faults`` explain."""
         assert self.before is not None
         names = {name for fault in faults if fault.kind not in CLEARING_FAULTS for name in fault.nodes}
-        context, hosts = self.monitor.context, {node.address for node in self.before.nodes if node.name in names}
-        context.awaiting_fault |= hosts - context.forgiven
-        context.forgiven |= hosts
+        self.monitor.context.forgiven |= {node.address for node in self.before.nodes if node.name in names}
 
     def note_progress(self, progress: Progress) -> None:
         """Remember the current step, so that a quorum loss can name it."""

@@ -1,48 +1,89 @@
-"""The faults of each host, from which the properties decide whether a fault can still explain a failure."""
+"""The faults of each host, and which of them can have stopped a server or kept it down."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
+from dataclasses import dataclass
 
-from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, FaultKind
+from harness.cluster import Database
+from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind
+
+FAULT_GRACE_SECONDS = 180.0
+"""The grace period after a fault, in seconds on the executor's clock.
+
+During it, the kubelet may still restart a server because of probes that failed during the fault.
+"""
+
+STOPPING_FAULTS = frozenset(
+    {FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.PAUSE, FaultKind.STALE_DISK}
+)
+"""The faults that stop a running server immediately."""
+
+_FILE_FAULTS = frozenset({FaultKind.WIPE, FaultKind.NB_DAMAGED, FaultKind.SB_DAMAGED, FaultKind.STALE_DISK})
+"""The faults that never end. A running server may notice them only at its next restart."""
+
+_START_FAULTS = frozenset({FaultKind.SLOW_START, FaultKind.SAYS_READY})
+"""The faults that cannot stop a server, but delay its start or hide that it has not started yet."""
+
+_HARMLESS_FAULTS = frozenset({FaultKind.KEEP_COPY, FaultKind.FORGET, FaultKind.SAYS_UNREADY, FaultKind.KUBELET_STOP})
+"""The faults that a server does not notice."""
+
+
+@dataclass(slots=True)
+class FaultPeriod:
+    """A fault on one host. ``end`` is infinite while the fault lasts, and equals ``start`` for a crash or a stop."""
+
+    fault: Fault
+    start: float
+    end: float
+
+    def overlaps(self, start: float, end: float) -> bool:
+        return self.start <= end and start <= self.end
 
 
 class FaultHistory:
+    """The faults that can affect a server. They may be recorded ahead of other events, so each query takes a time."""
+
     def __init__(self) -> None:
-        self._times: dict[str, list[float]] = {}
-        self._endings: dict[str, set[FaultKind]] = {}
-        """The fault kinds that must still be injected on each host to end its lasting faults."""
-        self._damaged: set[str] = set()
-        self._kubelet_faults: set[str] = set()
+        self._periods: dict[str, list[FaultPeriod]] = {}
 
-    def record(self, at: float, kind: FaultKind, hosts: Iterable[str]) -> None:
+    def record(self, at: float, fault: Fault, hosts: Iterable[str]) -> None:
         """Record a fault that had an effect. HEAL names no host, and ends the network faults of all."""
-        if kind in (FaultKind.KUBELET_STOP, FaultKind.KUBELET_START):
-            self._kubelet_faults.update(hosts)
-            return
-        if kind is FaultKind.HEAL:
-            hosts = [host for host, endings in self._endings.items() if kind in endings]
-        for host in hosts:
-            self._times.setdefault(host, []).append(at)
-            endings = self._endings.setdefault(host, set())
-            if kind in CLEARING_FAULTS:
-                endings.discard(kind)
-            elif (ending := FAULT_PROPERTIES[kind].ended_by) is not None:
-                endings.add(ending)
-            if FAULT_PROPERTIES[kind].loses_acknowledged_data:
-                self._damaged.add(host)
+        kind = fault.kind
+        if kind in CLEARING_FAULTS:
+            for host in self._periods if kind is FaultKind.HEAL else hosts:
+                for period in self.list_periods(host):
+                    if FAULT_PROPERTIES[period.fault.kind].ended_by is kind:
+                        period.end = min(period.end, at)
+        elif kind not in _HARMLESS_FAULTS:
+            is_lasting = kind in _FILE_FAULTS or FAULT_PROPERTIES[kind].ended_by is not None
+            for host in hosts:
+                self._periods.setdefault(host, []).append(FaultPeriod(fault, at, math.inf if is_lasting else at))
 
-    def list_times(self, host: str) -> list[float]:
-        """Return the times at which a fault on ``host`` started or ended, in order."""
-        return self._times.get(host, [])
+    def list_periods(self, host: str) -> list[FaultPeriod]:
+        """Return the faults of ``host`` in the order of their start."""
+        return self._periods.get(host, [])
 
-    def has_only_kubelet_faults(self, host: str) -> bool:
-        """Return whether only the kubelet of ``host`` was affected. That stops no server, so it explains no outage."""
-        return host in self._kubelet_faults and host not in self._times
+    def is_partitioned(self, host: str, database: Database, at: float) -> bool:
+        """Return whether a fault drops Raft traffic of the server on ``host`` at the time ``at``."""
+        active = (period.fault.kind for period in self.list_periods(host) if period.overlaps(at, at))
+        return any(database in FAULT_PROPERTIES[kind].partitioned_databases for kind in active)
 
-    def is_active(self, host: str) -> bool:
-        """Return whether ``host`` has a lasting fault that has not been ended.
+    def find_cause_of_stop(
+        self, host: str, *, started_at: float, stopped_at: float, was_requested: bool
+    ) -> FaultPeriod | None:
+        """Return the fault that stopped a server which ran from ``started_at`` to ``stopped_at``, or None.
 
-        A loss of data never ends. A running server notices it only at its next restart, which may be much later.
+        ``was_requested`` is true if a change, such as a pod deletion, had asked the server to stop.
         """
-        return host in self._damaged or bool(self._endings.get(host))
+        periods = self.list_periods(host)[::-1]
+        for period in periods:
+            if period.fault.kind in STOPPING_FAULTS and started_at <= period.start <= stopped_at:
+                return period
+        if was_requested:
+            return None
+        # A server that is partitioned, slow or without files can exit, or fail its liveness probe some time later.
+        since = max(started_at, stopped_at - FAULT_GRACE_SECONDS)
+        recent = (period for period in periods if period.overlaps(since, stopped_at))
+        return next((period for period in recent if period.fault.kind not in _START_FAULTS), None)

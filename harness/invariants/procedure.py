@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from harness.cluster import CENTRAL
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.invariants._procedure.attempts import NotVacuous, Resumable
 from harness.invariants._procedure.deletions import (
@@ -26,6 +27,7 @@ PROCEDURE_PROPERTIES: tuple[type[Invariant], ...] = (
 """The properties P1 to P15."""
 
 __all__ = [
+    "CENTRAL",
     "KICK_ACCEPTED_PREFIXES",
     "LAST_COPY_MESSAGE",
     "LEADERSHIP_ACTIONS",

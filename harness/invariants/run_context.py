@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.invariants._fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
 from harness.invariants._fault_history import FaultHistory
+from harness.invariants._outages import OutageLog
 from harness.invariants.ghost_state import RaftHistory
-
-FAULT_GRACE_SECONDS = 180.0
-"""The grace period after a fault, in seconds on the executor's clock.
-
-During it, the kubelet may restart other servers, because their probes failed while there was no quorum.
-"""
 
 REACTION_SECONDS = 15.0
 """The time that a script or an operator needs to notice a failed member, in seconds on the executor's clock.
@@ -57,12 +54,12 @@ class RunContext:
     faults_end_at: float = field(default=-1.0, kw_only=True)
     """The time until which a scenario keeps a lasting fault. A membership change can only be late after it."""
     forgiven: frozenset[str] = frozenset()
-    """The hosts that faults have affected. A quorum loss that their failure explains is not a violation (P2).
+    """The hosts that were down at the start, or that injected faults target.
 
-    A host stays in this set after it has recovered, but then no longer explains a quorum loss.
+    This alone exempts nothing from P2. The fault must also have taken the host's server down.
     """
     awaiting_fault: set[str] = field(default_factory=set, kw_only=True)
-    """The hosts that are in ``forgiven`` only because a scenario has requested a fault, which may come much later."""
+    """Unused. It is kept because code written for earlier releases may set it."""
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)
@@ -107,7 +104,11 @@ class RunContext:
     at: float = 0.0
     """The time of the event that is being checked, in seconds on the executor's clock."""
     excused_until: float = -1.0
-    """The time until which a quorum loss is attributed to a fault."""
+    """The time until which rollouts and exits of servers are attributed to another actor's interference."""
+    probes_fail_until: float = field(default=-1.0, kw_only=True)
+    """The time until which the kubelet may restart any server, because probes failed during a fault's quorum loss."""
+    outages: OutageLog = field(default_factory=OutageLog, kw_only=True)
+    """The servers that have stopped, and the changes that asked them to."""
     broken_raft: set[Database] = field(default_factory=set)
     """The databases in which a Raft safety property (an ID that starts with S) has been violated."""
     hear: Callable[[float, str], None] = lambda _at, _words: None
@@ -121,6 +122,11 @@ class RunContext:
 
     It is 0 during a step that has a precondition, because the runner checks that immediately before the action.
     """
+
+    @property
+    def are_faults_known(self) -> bool:
+        """Whether all faults are injected. On a real cluster, anything may interfere at any time."""
+        return self.excused_until < math.inf
 
     @property
     def has_unnoticed_fault(self) -> bool:
@@ -145,7 +151,7 @@ class RunContext:
         self.hear(at, words)
 
     def exempt_quorum_loss(self, at: float) -> None:
-        """Exempt quorum losses for :data:`FAULT_GRACE_SECONDS` seconds after a fault at ``at``."""
+        """Attribute rollouts and exits to another actor for :data:`FAULT_GRACE_SECONDS` seconds after ``at``."""
         self.excused_until = max(self.excused_until, at + FAULT_GRACE_SECONDS)
 
     def record_initial_state(self, view: ClusterView) -> None:

@@ -16,6 +16,7 @@ from typing import TypeVar
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._ovs_restart.counting import watch_switches
 from harness.cluster._runs.actual_state import with_lab_reports
+from harness.cluster._runs.pod_stops import read_pod_stops
 from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
@@ -24,6 +25,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, FileContents, LabExecutor, Reply, find_optional_method
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
+from harness.invariants._outages import StopMethod, StopRequest
 from harness.invariants.actions import MUTATING_METHODS, OPERATOR
 from harness.invariants.procedure import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
@@ -118,6 +120,8 @@ class Observer:
         self._reports_faults = Capability.FAULTS in lab.capabilities
         before = lab.fired() if self._reports_faults else ()
         self._forwarded_faults = len(before)  # Skip the faults that were injected before the run.
+        pod_stops = read_pod_stops(lab)
+        self._forwarded_pod_stops = len(pod_stops or ())
         self.last: ClusterView | None = None
         self.trace: RunTrace | None = None
         """The record from which a failure can be explained. Set it before the run to enable tracing."""
@@ -125,7 +129,12 @@ class Observer:
         self._read_quorum = watch_quorum(lab)
         self._recorder: RunRecorder | None = None
         monitor.context.has_quorum_events = self._read_quorum is not None
+        if pod_stops is not None and self._read_quorum is not None:
+            monitor.context.outages.has_pod_stops = True
         monitor.context.ordered = self._has_ordered_events
+        for at, fault, had_effect in before:  # An earlier fault can still take a server down during the run.
+            if had_effect:
+                monitor.context.fault_history.record(at, fault, self._find_addresses(fault.nodes))
         monitor.context.forgetful.update(
             node
             for _, fault, _ in before
@@ -163,7 +172,7 @@ class Observer:
             self._forwarded_faults += 1
             if changed:
                 world.disturbed = at
-                world.fault_history.record(at, fault.kind, self._find_addresses(fault.nodes))
+                world.fault_history.record(at, fault, self._find_addresses(fault.nodes))
                 if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
                     world.forgetful.update(fault.nodes)
                 if fault.kind is FaultKind.STALE_DISK:
@@ -171,10 +180,18 @@ class Observer:
         if self._reads_files:
             self.monitor.record_raft_events(self.lab.raft_events())
         if self._read_quorum is not None and (samples := self._read_quorum()):
+            self._forward_pod_stops()
             self.monitor.record_quorum(samples)
             if self._recorder is not None:
                 for sample in samples:
                     self._recorder.record_quorum(sample)
+
+    def _forward_pod_stops(self) -> None:
+        for stop in (read_pod_stops(self.lab) or ())[self._forwarded_pod_stops :]:
+            self._forwarded_pod_stops += 1
+            if stop.reason.is_requested:
+                request = StopRequest(stop.at, StopMethod.CONTROLLER)
+                self.monitor.context.outages.record_request(self._find_addresses([stop.node]), request)
 
     def _find_addresses(self, names: Sequence[str]) -> list[str]:
         view = self.last or self.lab.view()

@@ -152,12 +152,28 @@ def delete_files_without_leader(lab, is_exempt):
     return list_violated(run.outcome)
 
 
-def lose_quorum_after_crash(lab, is_exempt, *, crashed, stopped):
+def lose_quorum_with_crash(lab, is_exempt):
+    """Without the exemption, the crashed server has restarted, and the scenario stops it again."""
     with lab.observe() as run:
-        lab.inject(FaultKind.CRASH, *crashed)
+        if is_exempt:
+            lab.delete_pod_on(B)
+            lab.inject(FaultKind.CRASH, C)
+        else:
+            lab.inject(FaultKind.CRASH, C)
+            lab.cluster.sleep(40)
+            lab.delete_pod_on(B)
+            lab.delete_pod_on(C)
+        lab.cluster.sleep(10)
+    return list_violated(run.outcome)
+
+
+def exit_after_outage(lab, is_exempt):
+    """The lab hides the second crash, so the servers seem to exit by themselves."""
+    with lab.observe() as run:
+        lab.inject(FaultKind.CRASH, B, C)
         lab.cluster.sleep(150 if is_exempt else 230)
-        for node in stopped:
-            lab.delete_pod_on(node)
+        lab.monkeypatch.setattr(lab.cluster, "fired", partial(tuple, lab.cluster.fired()))
+        lab.inject(FaultKind.CRASH, A, B, C)
         lab.cluster.sleep(10)
     return list_violated(run.outcome)
 
@@ -398,12 +414,12 @@ ROWS = (
     Row("P5", "no leader", pin_context("last_copies", dict), {"no leader": ("P5", delete_files_without_leader)}),
     Row(
         "P2",
-        "three minutes",
+        "fault is responsible",
         pin_context("forgiven", frozenset),
         {
-            "faulty node": ("P2", partial(lose_quorum_after_crash, crashed=(C,), stopped=(B, C))),
+            "faulty node": ("P2", lose_quorum_with_crash),
             "stopped kubelets": ("P2", delete_pods_without_kubelets),
-            "after outage": ("P2", partial(lose_quorum_after_crash, crashed=(B, C), stopped=(A, B, C))),
+            "after outage": ("P2", exit_after_outage),
         },
     ),
     Row(

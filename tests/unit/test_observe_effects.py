@@ -135,18 +135,18 @@ def test_python_error_in_block_gets_no_cause(cluster):
 
 
 @pytest.mark.parametrize(
-    ("fault", "ending", "pause", "is_exempt"),
+    ("fault", "ending", "pause"),
     [
-        (FaultKind.CRASH, None, 100, True),
-        (FaultKind.CRASH, None, 260, False),
-        (FaultKind.NODE_DOWN, FaultKind.NODE_UP, 260, False),
-        (FaultKind.SLOW_START, None, 260, True),
-        (FaultKind.SLOW_START, FaultKind.MEND, 260, False),
-        (FaultKind.DELAY, FaultKind.HEAL, 260, False),
-        (FaultKind.NB_DAMAGED, None, 260, True),
+        (FaultKind.CRASH, None, 100),
+        (FaultKind.CRASH, None, 260),
+        (FaultKind.NODE_DOWN, FaultKind.NODE_UP, 260),
+        (FaultKind.SLOW_START, None, 260),
+        (FaultKind.SLOW_START, FaultKind.MEND, 260),
+        (FaultKind.DELAY, FaultKind.HEAL, 260),
+        (FaultKind.NB_DAMAGED, None, 260),
     ],
 )
-def test_fault_exempts_quorum_loss_until_node_has_recovered(cluster, fault, ending, pause, is_exempt):
+def test_fault_does_not_exempt_deletion_of_running_servers(cluster, fault, ending, pause):
     with scenario.observe(cluster, settle=False) as observation:
         inject(cluster, fault, C)
         if ending is not None:
@@ -156,11 +156,11 @@ def test_fault_exempts_quorum_loss_until_node_has_recovered(cluster, fault, endi
             delete_pod_on(cluster, node)
         cluster.sleep(10)
     assert observation.outcome.worst_margin < 0
-    assert ("P2" not in list_violated(observation)) is is_exempt
+    assert "P2" in list_violated(observation)
 
 
-@pytest.mark.parametrize(("delay", "is_exempt"), [(1, True), (400, False)])
-def test_scheduled_fault_exempts_quorum_loss_only_once_it_has_started(cluster, delay, is_exempt):
+@pytest.mark.parametrize("delay", [1, 400])
+def test_scheduled_fault_does_not_exempt_deletions_at_another_time(cluster, delay):
     with scenario.observe(cluster, settle=False) as observation:
         cluster.arm(FaultPlan((TimedFault(delay, Fault(FaultKind.CRASH, (C,))),)))
         cluster.sleep(40)
@@ -168,7 +168,7 @@ def test_scheduled_fault_exempts_quorum_loss_only_once_it_has_started(cluster, d
             delete_pod_on(cluster, node)
         cluster.sleep(10)
     assert observation.outcome.worst_margin < 0
-    assert ("P2" not in list_violated(observation)) is is_exempt
+    assert "P2" in list_violated(observation)
 
 
 def test_failure_has_one_line_per_property_and_server(cluster, monkeypatch):

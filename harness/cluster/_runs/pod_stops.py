@@ -18,6 +18,11 @@ class StopReason(Enum):
     LIVENESS = "liveness"
     EXITED = "exited"
 
+    @property
+    def is_requested(self) -> bool:
+        """Whether a change to the cluster stopped the pod, instead of a failure of the pod or its node."""
+        return self not in (StopReason.NODE_LOST, StopReason.LIVENESS, StopReason.EXITED)
+
 
 class PodStop(NamedTuple):
     """A stop of the ovn-central pod on ``node``. ``at`` is in seconds on the executor's clock."""

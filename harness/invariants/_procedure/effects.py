@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from harness.cluster import CENTRAL, ClusterView, ServerEntry, health, rollout_order
+from harness.cluster import CENTRAL, ClusterView, Database, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of
+from harness.cluster.forecast import Standing
+from harness.invariants._outages import StopMethod
 from harness.invariants.actions import STOP_SERVERS, OperatorAction
 
 
@@ -33,6 +35,37 @@ def kicks_stale_member(act: OperatorAction) -> bool:
         return False
     configured, stale = health.stale_members_at(act.view, act.database, host_of(server.address))
     return server in stale and len(configured) > 1
+
+
+def current_standing(view: ClusterView, database: Database) -> Standing:
+    live = health.live_hosts(view, database) if view.leader(database) else health.running_hosts(view, database)
+    return Standing(health.member_hosts(view, database), live)
+
+
+def predict_standing(action: OperatorAction, database: Database, now: Standing) -> Standing | None:
+    """Return the members and live servers after ``action``, or None if it neither stops nor removes a server."""
+    if action.what == "kick" and action.database is database:
+        entry = kicked_host(action)
+        if entry is None:
+            return None
+        hosts = list(now.members)
+        hosts.remove(entry)
+        return Standing(tuple(hosts), now.live)
+    down = find_stopped_hosts(action)
+    return Standing(now.members, now.live - down) if down & set(now.members) & now.live else None
+
+
+def find_stop_method(action: OperatorAction) -> StopMethod | None:
+    """Return how ``action`` can stop servers, or None if it cannot."""
+    if action.what == STOP_SERVERS:
+        return StopMethod.SHUTDOWN
+    if action.what == "kick":
+        return None if kicks_stale_member(action) else StopMethod.DIRECT
+    if action.what in ("delete_pod", "delete_pods", "remove_directory"):
+        return StopMethod.DIRECT if find_stopped_hosts(action) else None
+    if action.what in ("resume", "scale", "set_env", "restart_rollout") and CENTRAL in action.arguments[:2]:
+        return StopMethod.CONTROLLER
+    return None
 
 
 def find_stopped_hosts(action: OperatorAction) -> frozenset[str]:

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from itertools import product
+import math
+from collections.abc import Iterable, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._runs.quorum import QuorumSample, sample_from_view
 from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
-from harness.invariants._procedure.effects import find_stopped_hosts, kicked_host
+from harness.invariants._outages import ServerOutage, StopMethod, StopRequest
+from harness.invariants._procedure.effects import (
+    current_standing,
+    find_stop_method,
+    find_stopped_hosts,
+    kicked_host,
+    predict_standing,
+)
+from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault
 from harness.invariants.actions import OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
@@ -30,57 +38,44 @@ class QuorumMargin(Invariant):
     end_grade = Grade.ORDER
 
     def begin(self) -> None:
-        self._last_seen_live: dict[tuple[Database, str], float] = {}
-        self._stopping: set[tuple[Database, str]] = set()
-        """The servers that the procedure has stopped, and that were still live at the last poll."""
-        self._last_poll = 0.0
+        self._unnoticed = UnnoticedFailures(self.context)
 
     def on_look(self, view: ClusterView) -> None:
-        if self.context.reaction_seconds:
-            self._extend_liveness_to_faults()
-            live = {(database, host) for database in DATABASES for host in _current_standing(view, database).live}
-            self._stopping &= live
-            self._last_seen_live.update(dict.fromkeys(live - self._stopping, view.at))
-            self._last_poll = view.at
-
-    def _extend_liveness_to_faults(self) -> None:
-        """Count a server that was live at the last poll as live until the first later fault on its node.
-
-        An operator pauses between commands, so the last poll can be much older than the fault.
-        """
-        for (database, host), seen in self._last_seen_live.items():
-            if seen == self._last_poll:
-                faults = (at for at in self.context.fault_history.list_times(host) if at >= seen)
-                self._last_seen_live[database, host] = min(faults, default=seen)
+        self._unnoticed.record_poll(view)
 
     def on_act(self, act: OperatorAction) -> None:
         if not act.is_own:
             return
-        self._extend_liveness_to_faults()
         if not self.context.waived:
             self._check_action(act)
-        if self.context.reaction_seconds:
-            for server in product(DATABASES, find_stopped_hosts(act)):
-                self._stopping.add(server)
-                self._last_seen_live.pop(server, None)
+        if (method := find_stop_method(act)) is not None:
+            self._record_stop(act, method)
+
+    def _record_stop(self, act: OperatorAction, method: StopMethod) -> None:
+        """Record the servers that ``act`` stops and the outages that it ignores, in case P2 sees a quorum loss."""
+        outages = self.context.outages
+        for outage in outages.current.values():
+            if outage.host not in self._find_apparent_standing(act, outage.database).live:
+                outage.ignored_at = min(outage.ignored_at, act.at)
+        if method is StopMethod.CONTROLLER and outages.has_pod_stops:
+            return  # The backend reports which pod Kubernetes really deletes.
+        kicked = kicked_host(act) if act.what == "kick" else None
+        outages.record_request([kicked] if kicked else find_stopped_hosts(act), StopRequest(act.at, method))
+
+    def _find_apparent_standing(self, act: OperatorAction, database: Database) -> Standing:
+        """Return the members, and those that the procedure may take to be live when it sends ``act``."""
+        now = current_standing(act.view, database)
+        return Standing(now.members, now.live | self._unnoticed.find_hosts(database, act.at))
 
     def _check_action(self, act: OperatorAction) -> None:
         for database in DATABASES:
-            now = _current_standing(act.view, database)
-            visible = Standing(now.members, now.live | self._find_unnoticed_failures(database, act.at))
-            after = _standing_after(act, database, visible)
+            now = current_standing(act.view, database)
+            after = predict_standing(act, database, self._find_apparent_standing(act, database))
             if after is not None and after.margin < 0 <= now.margin:
                 live = len(after.live & set(after.members))
                 counts = f"live members: {live} of {len(after.members)}, required: {after.needed}"
                 text = f"{act.actor}: {act} would leave {database} without quorum ({counts})"
                 self.report_violation(with_symptom(text, f"unsafe {act.what}"), database)
-
-    def _find_unnoticed_failures(self, database: Database, at: float) -> frozenset[str]:
-        """Return the hosts that the procedure may still take to be live at the time ``at``."""
-        if self.context.disturbed < 0 or not self.context.reaction_seconds:
-            return frozenset()
-        since = at - self.context.reaction_seconds
-        return frozenset(host for (db, host), seen in self._last_seen_live.items() if db is database and seen > since)
 
     def at_end(self, end: EndState) -> Iterable[str]:
         problems = []
@@ -93,34 +88,11 @@ class QuorumMargin(Invariant):
         return problems
 
 
-def _current_standing(view: ClusterView, database: Database) -> Standing:
-    live = health.live_hosts(view, database) if view.leader(database) else health.running_hosts(view, database)
-    return Standing(health.member_hosts(view, database), live)
-
-
-def _standing_after(action: OperatorAction, database: Database, now: Standing) -> Standing | None:
-    """Return the members and live servers after ``action``, or None if it neither stops nor removes a server."""
-    if action.what == "kick" and action.database is database:
-        entry = kicked_host(action)
-        if entry is None:
-            return None
-        hosts = list(now.members)
-        hosts.remove(entry)
-        return Standing(tuple(hosts), now.live)
-    down = find_stopped_hosts(action)
-    return Standing(now.members, now.live - down) if down & set(now.members) & now.live else None
-
-
 class WorstMargin(Invariant):
     """Checks that the procedure itself never causes a quorum loss, and tracks each database's fault tolerance.
 
     A database's margin is the number of further server failures that it can tolerate. It is negative without quorum.
-
-    A loss is exempt if faults on the hosts in :attr:`RunContext.forgiven` explain it. Probes fail while there is no
-    quorum, so the kubelet may then restart healthy servers. Further losses are therefore also exempt for three minutes
-    after an exempt loss, and for three minutes after quorum returns.
-
-    A host no longer explains a loss once its faults have ended and its servers have been running for three minutes.
+    :func:`is_loss_caused_by_fault` decides who is responsible for a loss.
     """
 
     id = "P2"
@@ -140,15 +112,16 @@ class WorstMargin(Invariant):
         self._unobserved: set[Database] = set()
         self._latest: dict[Database, QuorumSample] = {}
         self._measured_until = 0.0
-        self._running_since: dict[str, float] = {}
-        """The time since which both servers of each host have been running."""
-        self._initially_down: set[str] = set()
-        self._recovered_at: dict[str, float] = {}
+        self._seen_with_leader: set[Database] = set()
 
     def on_look(self, view: ClusterView) -> None:
         self._measure_until(view.at)
-        if self.context.has_quorum_events:
-            return
+        if not self.context.has_quorum_events:
+            self._derive_samples(view)
+        self.context.outages.last_view = view
+        self._seen_with_leader.update(db for db in self.context.last_copies if view.leader(db) is not None)
+
+    def _derive_samples(self, view: ClusterView) -> None:
         for database in DATABASES:
             sample, latest = sample_from_view(view, database), self._latest.get(database)
             # Servers that do not respond may only be unreachable, but without a running container none of them runs.
@@ -164,46 +137,18 @@ class WorstMargin(Invariant):
             self._unobserved.add(database)
             return
         self._unobserved.discard(database)
-        self._track_recoveries(sample)
+        new_outages = self.context.outages.record_sample(sample)
         before = self.margins.get(database, 0)
         if margin < 0 <= before:
-            self._record_quorum_loss(sample.at, database, sample.members, sample.running)
+            self._record_quorum_loss(sample, new_outages)
         elif before < 0 <= margin and database in self.excused:
             self.excused.remove(database)
-            self.context.exempt_quorum_loss(sample.at)
+            if not self.excused:
+                self.context.probes_fail_until = sample.at + FAULT_GRACE_SECONDS
         self.samples.append(sample)
         self._latest[database] = sample
         self.margins[database] = margin
         self.lowest[database] = min(margin, self.lowest.get(database, margin))
-
-    def _track_recoveries(self, sample: QuorumSample) -> None:
-        """Record the faulty hosts that had recovered before ``sample``, and then which hosts are running."""
-        history = self.context.fault_history
-        for host, since in self._running_since.items():
-            times = history.list_times(host)
-            # Without either, the host's fault is still to come, or the lab has not recorded it yet.
-            had_fault = bool(times) or host in self._initially_down
-            if had_fault and not history.is_active(host) and sample.at - max([since, *times]) > FAULT_GRACE_SECONDS:
-                self._recovered_at[host] = sample.at
-        if sample.database not in self._latest:
-            self._initially_down |= set(sample.members) - sample.running
-        others = [latest.running for database, latest in self._latest.items() if database is not sample.database]
-        running = sample.running.intersection(*others)
-        self._running_since = {host: self._running_since.get(host, sample.at) for host in running}
-
-    def _is_faulty(self, host: str, at: float) -> bool:
-        context = self.context
-        if context.fault_history.has_only_kubelet_faults(host) and host not in self._initially_down:
-            return False
-        has_started = any(start <= at for start in context.fault_history.list_times(host))
-        # On a real backend, a poll can see the effect of a fault before the lab has recorded it.
-        if context.ordered and host in context.awaiting_fault and not has_started:
-            return False
-        return not self._has_recovered(host)
-
-    def _has_recovered(self, host: str) -> bool:
-        recovered_at = self._recovered_at.get(host)
-        return recovered_at is not None and all(at < recovered_at for at in self.context.fault_history.list_times(host))
 
     def _measure_until(self, at: float) -> None:
         """Add the time since the last measurement to the total for the weaker database's current margin."""
@@ -219,14 +164,18 @@ class WorstMargin(Invariant):
                 self.seconds_at_zero_tolerance += at - self._measured_until
         self._measured_until = at
 
-    def _record_quorum_loss(self, at: float, database: Database, members: tuple[str, ...], up: frozenset[str]) -> None:
+    def _needs_recovery(self) -> bool:
+        """Return whether a fault's outage continues. nb and sb share their pods, so a recovery must stop both."""
+        leaderless_since_start = self.context.last_copies.keys() - self._seen_with_leader
+        return bool(self.excused or leaderless_since_start)
+
+    def _record_quorum_loss(self, loss: QuorumSample, new_outages: Sequence[ServerOutage]) -> None:
         """Record a quorum loss, and report a violation if the procedure caused it."""
-        message = f"{database} lost quorum ({len(up & set(members))} of {len(members)} servers running)"
-        self.context.hear(at, tag(message, Outage.NO_QUORUM))
-        faulty = frozenset(host for host in self.context.forgiven if self._is_faulty(host, at))
-        without_faulty = Standing(members, frozenset(members) - faulty)
-        if without_faulty.margin < 0 or Standing(members, up | faulty).margin >= 0:
-            self.excused.add(database)
-            self.context.exempt_quorum_loss(at)
-        elif at > self.context.excused_until and not self.context.waived:
-            self.report_violation(with_symptom(message, "quorum lost"), database)
+        context, running = self.context, loss.running.intersection(loss.members)
+        message = f"{loss.database} lost quorum ({len(running)} of {len(loss.members)} servers running)"
+        context.hear(loss.at, tag(message, Outage.NO_QUORUM))
+        if self._needs_recovery() or is_loss_caused_by_fault(context, loss, new_outages):
+            self.excused.add(loss.database)
+            context.probes_fail_until = math.inf
+        elif context.are_faults_known and not context.waived:
+            self.report_violation(with_symptom(message, "quorum lost"), loss.database)

@@ -78,7 +78,7 @@ def test_restart_of_other_member_violates_p1_only_if_unreachable_member_is_down(
         lab.sleep(60)
         lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
     violated = {violation.invariant for violation in scenario.non_exempt_violations(observation.outcome)}
-    assert violated == (set() if is_voting else {"P1"})
+    assert violated == (set() if is_voting else {"P1", "P2"})
 
 
 @pytest.mark.parametrize(("cause", "may_have_run"), [("connect: connection refused", False), ("unexpected EOF", True)])

@@ -350,7 +350,7 @@ def test_quorum_loss_caused_by_fault_is_exempt() -> None:
     context = RunContext(leaves=HOSTS[THIRD], forgiven=frozenset({HOSTS[SECOND]}))
     run = RunBuilder(context).observe(healthy(3)).observe(healthy(3).crash(SECOND).crash(THIRD))
     assert run.messages == []
-    assert context.excused_until > 0, "the kubelet's reaction to the fault is also exempt"
+    assert context.probes_fail_until > 0, "the kubelet's reaction to the fault is also exempt"
 
 
 def test_accept_stall_option_waives_quorum_invariants() -> None:

@@ -60,6 +60,8 @@ class LeaderCrashingRun(RehearsalRun):
 
     def _end_faults_and_settle(self) -> None:
         assert isinstance(self._lab, SimulatedExecutor)
+        # Declare the targets, as the fault injector does.
+        self._oracle.context.forgiven |= {node.address for node in self._lab.view().nodes}
         self._crash_leaders(self._lab)
         super()._end_faults_and_settle()
 

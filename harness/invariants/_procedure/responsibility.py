@@ -1,0 +1,132 @@
+"""The rule that decides who caused a quorum loss.
+
+A fault is responsible only for the servers that it took down, kept down or partitioned. A server that the procedure
+stopped is the procedure's responsibility, unless the procedure had no time to notice another failure.
+
+P1 applies the rule before an action, and P2 after a quorum loss.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster._runs.quorum import QuorumSample
+from harness.cluster.forecast import Standing
+from harness.invariants._fault_history import STOPPING_FAULTS
+from harness.invariants._outages import Server, ServerOutage, StopMethod
+from harness.invariants._procedure.effects import current_standing
+from harness.invariants.run_context import RunContext
+
+
+def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages: Sequence[ServerOutage]) -> bool:
+    """Return whether faults are responsible for ``loss``. ``new_outages`` are the stops that triggered it."""
+    if not new_outages and loss.at <= context.excused_until:
+        return True  # The membership changed while another actor was interfering.
+    outages = context.outages.list_current(loss.database)
+    stopped_by_fault = {outage.host for outage in outages if _is_stopped_by_fault(context, outage, loss.at)}
+    if Standing(loss.members, frozenset(loss.members) - stopped_by_fault).margin < 0:
+        return True  # No procedure could have kept quorum.
+    requests = [outage.request for outage in new_outages if outage.request and outage.host not in stopped_by_fault]
+    if not requests and _had_partition_cost_quorum(context, loss, new_outages):
+        return True  # Without a leader, the liveness probes fail on every member.
+    decided_at = max((request.at for request in requests), default=loss.at)
+    exempt = []
+    for outage in outages:
+        if requests and outage.ignored_at <= decided_at:
+            continue  # The procedure stopped another server although it could know that this one was down.
+        if outage.host in stopped_by_fault or _is_kept_down_by_fault(context, outage, decided_at):
+            exempt.append(outage.host)
+    # A server that lost its files rejoins with a new ID. Its old ID is still a member, which the fault took down.
+    stale_members = sum(loss.members.count(host) - 1 for host in context.forgiven.intersection(loss.members))
+    return loss.with_running(exempt).margin + stale_members >= 0
+
+
+class UnnoticedFailures:
+    """The failures that are more recent than :attr:`RunContext.reaction_seconds`."""
+
+    def __init__(self, context: RunContext) -> None:
+        self._context = context
+        self._last_live_poll: dict[Server, float] = {}
+        self._first_failed_poll: dict[Server, float] = {}
+
+    def record_poll(self, view: ClusterView) -> None:
+        if not self._context.reaction_seconds:
+            return
+        for server in self._last_live_poll:
+            self._first_failed_poll.setdefault(server, view.at)
+        for database in DATABASES:
+            for host in current_standing(view, database).live:
+                self._last_live_poll[database, host] = view.at
+                self._first_failed_poll.pop((database, host), None)
+
+    def find_hosts(self, database: Database, at: float) -> frozenset[str]:
+        """Return the hosts that the procedure may still take to be live at the time ``at``."""
+        if self._context.disturbed < 0 or not self._context.reaction_seconds:
+            return frozenset()
+        return frozenset(
+            host for db, host in self._last_live_poll if db is database and self._is_unnoticed((db, host), at)
+        )
+
+    def _is_unnoticed(self, server: Server, at: float) -> bool:
+        context, live_at = self._context, self._last_live_poll[server]
+        outage = context.outages.latest.get(server)
+        if outage and outage.request and outage.stopped_at >= live_at and not _is_stopped_by_fault(context, outage, at):
+            return False  # The procedure needs no time to notice its own stop.
+        # An operator pauses between commands, so the last poll can be much older than the fault.
+        _, host = server
+        failed_by = self._first_failed_poll.get(server, at)
+        starts = (period.start for period in context.fault_history.list_periods(host))
+        failed_at = next((start for start in starts if live_at <= start <= failed_by), live_at)
+        return at - failed_at < context.reaction_seconds
+
+
+def _is_stopped_by_fault(context: RunContext, outage: ServerOutage, at: float) -> bool:
+    """Return whether a fault took the server down, or had already partitioned it when it was stopped."""
+    method = outage.request.method if outage.request is not None else None
+    if method in (None, StopMethod.CONTROLLER) and at <= context.excused_until:
+        return True  # Another actor has started a rollout or kicked a member.
+    if method is None and outage.stopped_at <= context.probes_fail_until:
+        return True
+    if outage.host not in context.forgiven:
+        return False
+    if outage.started_at is None or _is_disconnected(context, outage.last_view, (outage.database, outage.host)):
+        return True
+    if method is StopMethod.SHUTDOWN:
+        return False
+    if method is None and not context.ordered:
+        return True  # On a real backend, a poll can see the effect of a fault before the lab has recorded it.
+    cause = context.fault_history.find_cause_of_stop(
+        outage.host, started_at=outage.started_at, stopped_at=outage.stopped_at, was_requested=method is not None
+    )
+    return cause is not None
+
+
+def _is_disconnected(context: RunContext, view: ClusterView | None, server: Server) -> bool:
+    """Return whether a network fault has disconnected ``server``. Many such faults leave it in touch with a leader."""
+    database, host = server
+    if view is None or not context.fault_history.is_partitioned(host, database, view.at):
+        return False
+    return host not in health.live_hosts(view, database)
+
+
+def _had_partition_cost_quorum(context: RunContext, loss: QuorumSample, new_outages: Sequence[ServerOutage]) -> bool:
+    """Return whether too few servers were connected even before ``new_outages``. One probe checks both databases."""
+    if not new_outages:
+        return False
+    view = context.outages.last_view
+    running = loss.running.union(outage.host for outage in new_outages)
+    disconnected = {host for host in running for db in DATABASES if _is_disconnected(context, view, (db, host))}
+    return bool(disconnected) and Standing(loss.members, running - disconnected).margin < 0
+
+
+def _is_kept_down_by_fault(context: RunContext, outage: ServerOutage, at: float) -> bool:
+    """Return whether a fault has hindered the server's restart before the time ``at``."""
+    if outage.host not in context.forgiven or outage.stopped_at >= at:
+        return False
+    is_shutdown = outage.request is not None and outage.request.method is StopMethod.SHUTDOWN
+    for period in context.fault_history.list_periods(outage.host):
+        is_own = is_shutdown and period.fault.kind in STOPPING_FAULTS and period.start <= outage.stopped_at
+        if period.overlaps(outage.stopped_at, at) and not is_own:
+            return True
+    return False
