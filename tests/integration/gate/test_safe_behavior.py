@@ -40,14 +40,45 @@ def kick(database, node):
     return f"kubectl ko {database} kick 'tcp:[{SPEC.address(node)}]:{6643 + (database == 'sb')}'"
 
 
-@pytest.mark.parametrize(("pause", "is_exempt"), [(15, True), (16.5, True), (17.5, False), (40, False)])
-def test_reaction_time_of_operator_counts_from_fault(tmp_path, pause, is_exempt):
+def delete_pod_on(node):
+    return f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={node}"
+
+
+@pytest.mark.parametrize(
+    ("way", "pause"),
+    [(INTERPRETED, 0), (INTERPRETED, 15), (INTERPRETED, 40), pytest.param(SANDBOX, 15, marks=METHODS[1].marks)],
+)
+@pytest.mark.parametrize(("wait", "is_exempt"), [(15, True), (17.5, False)])
+def test_reaction_time_counts_from_fault_without_pause_of_operator(tmp_path, way, pause, wait, is_exempt):
     """The node fails 2 s after the first command, and the operator pauses before the second."""
-    delete = f"{K} delete pod -l app=ovn-central --field-selector spec.nodeName={THIRD}"
+    runbook = write_runbook(tmp_path, f"{NOTE} && sleep {wait}", delete_pod_on(THIRD))
     fault = PlannedFault(1, Position.DURING, "node-loss", SECOND)
-    run = run_script(write_runbook(tmp_path, NOTE, delete), SPEC, [fault], way=INTERPRETED, pace=pause)
+    run = run_script(runbook, SPEC, [fault], way=way, pace=pause)
     assert len(run.changes) == 2
-    assert ("P1" not in list_violated(run)) is is_exempt, run.failures
+    assert list_violated(run) & {"P1", "P2"} == (set() if is_exempt else {"P1", "P2"}), run.failures
+
+
+@pytest.mark.parametrize("fault", ["pause", "partition", "node-loss"])
+def test_pause_of_operator_does_not_exempt_fault_before_start(tmp_path, fault):
+    hit = PlannedFault(0, Position.BEFORE, fault, SECOND)
+    run = run_script(write_runbook(tmp_path, delete_pod_on(THIRD)), SPEC, [hit], way=INTERPRETED, pace=10)
+    assert "P1" in list_violated(run)
+
+
+@pytest.mark.parametrize("failed", [FIRST, SECOND, THIRD])
+def test_reaction_time_also_applies_to_member_that_script_has_restarted(tmp_path, failed):
+    other = THIRD if failed == FIRST else FIRST
+    script = write_script(tmp_path, f"{delete_pod_on(failed)} --wait=false", "sleep 70", delete_pod_on(other))
+    run = run_script(script, SPEC, [PlannedFault(2, Position.BEFORE, "restart", failed)], way=INTERPRETED)
+    assert len(run.changes) == 2
+    assert not list_violated(run) & {"P1", "P2"}, run.failures
+
+
+@pytest.mark.parametrize("fault", ["clients-only", "slow-disk", "slow-start"])
+def test_own_reboot_is_not_attributed_to_fault_on_same_node(tmp_path, fault):
+    script = write_script(tmp_path, f"ssh {SECOND} reboot", "sleep 3", f"ssh {THIRD} reboot", "sleep 120")
+    run = run_script(script, SPEC, [PlannedFault(1, Position.BEFORE, fault, SECOND)], way=INTERPRETED)
+    assert {"P1", "P2"} <= list_violated(run)
 
 
 @pytest.mark.parametrize(

@@ -501,7 +501,9 @@ def run_script(
             if inconsistent:
                 player.containers.report_inconsistent_data(inconsistent)
             practice, code, why = PracticeSession(cluster, times), None, ""
-            supervisor = _RunSupervisor(changes, practice, planned_faults, last, stopped)
+            supervisor = _RunSupervisor(
+                changes, practice, planned_faults, last, stopped, operator_pause=pace if player.page else 0.0
+            )
             supervisor.read_output = lambda: player.printed.decode(errors="replace")
             if program.rebuilds_databases:
                 practice.stop_writes()
@@ -544,7 +546,16 @@ def run_script(
         if inconsistent:
             lab.server.call_between_requests(partial(lab.server.report_inconsistent_data, inconsistent))
         supervisor = lab.server.call_between_requests(
-            partial(_RunSupervisor, lab.server, lab.practice, planned_faults, last, stopped, lab)
+            partial(
+                _RunSupervisor,
+                lab.server,
+                lab.practice,
+                planned_faults,
+                last,
+                stopped,
+                lab,
+                operator_pause=READING_SECONDS if program.runbook_text else 0.0,
+            )
         )
         code = _run_in_sandbox(lab, program, supervisor.is_over)
         result = lab.server.call_between_requests(
@@ -597,7 +608,8 @@ class _RunSupervisor:
 
     The constructor injects the faults for step 0, so call it immediately before the program starts. If ``last`` is not
     0, the program is terminated after the change with that number. In a fault-free run, the supervisor also converts
-    each change to steps. ``lab`` is set if the program runs in a sandbox.
+    each change to steps. ``lab`` is set if the program runs in a sandbox. ``operator_pause`` is the time for which a
+    runbook's operator waits before each command.
     """
 
     def __init__(
@@ -608,6 +620,8 @@ class _RunSupervisor:
         last: int,
         stopped: Callable[[], bool],
         lab: SandboxLab | None = None,
+        *,
+        operator_pause: float,
     ) -> None:
         assert isinstance(changes.cluster, SimulatedExecutor), "scripts run only on the sim backend"
         self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
@@ -617,6 +631,9 @@ class _RunSupervisor:
         self._context.excused_until = -1.0  # In a practice session, quorum loss is not a violation.
         self._context.forgiven = frozenset(map(spec.address, (*spec.down, *faulty_nodes(spec))))
         self._context.reaction_seconds = REACTION_SECONDS if hits else 0.0
+        # No runbook can check the members during the pause before a command. Its first check can see an earlier fault.
+        if any(hit.step for hit in hits):
+            self._context.reaction_seconds += operator_pause
         self.read_output: Callable[[], str] = str if lab is None else lab.read_output
         self._output_before_damage = ""
         self._faults: list[Fault] = []
