@@ -12,6 +12,7 @@ from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultKind
 from harness.cluster.names import CONTROLLER
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
+from harness.invariants._fault_history import FaultHistory
 from harness.invariants.actions import STOP_SERVERS
 from harness.invariants.procedure import kicked_host
 from harness.runner._explain import remedies
@@ -28,6 +29,9 @@ REPORTING_DELAY = 1.0
 
 STALL_ONSET = 3.0
 """The seconds on the executor's clock after the last acknowledged write within which a stall's cause occurs."""
+
+TRANSFER_EFFECT_SECONDS = 30.0
+"""The seconds after a leadership transfer within which the leader checker reacts to it. It polls every 5 or 15 s."""
 
 _HARMLESS_FAULTS = (*CLEARING_FAULTS, FaultKind.KEEP_COPY)
 _TEMPLATE_METHODS = ("set_env", "restart_rollout")
@@ -82,6 +86,12 @@ class CauseFinder:
             for at, fault, had_effect in fired
             if had_effect and fault.kind not in _HARMLESS_FAULTS and is_injected(fault)
         ]
+        self._fault_history = FaultHistory()
+        for at, fault, had_effect in fired:
+            if had_effect and (fault.kind in CLEARING_FAULTS or is_injected(fault)):
+                self._fault_history.record(
+                    at, fault, [host for host, node in self._names.items() if node in fault.nodes]
+                )
 
     # -- Queries --
 
@@ -290,18 +300,39 @@ class CauseFinder:
         since, stopped_at = _find_last_uptime(history, host)
         if stopped_at is None:
             return Cause(events=((history[0].at, f"the server on {node} was not running"),))
-        faults = [(at, fault) for at, fault in self._faults if node in fault.nodes and since <= at <= stopped_at]
         stop = self._find_pod_stop(node, since, stopped_at)
-        is_consequence = stop is None or stop.reason in (StopReason.EXITED, StopReason.LIVENESS)
         stop_events = describe_pod_stop(stop) if stop is not None else [(stopped_at, f"the server on {node} stopped")]
-        if faults and (is_consequence or (stop is not None and faults[-1][0] > stop.at)):
-            at, fault = faults[-1]
-            return Cause(fault=str(fault), events=((at, f"injected fault: {fault}"), *stop_events))
         changes = self._find_changes_behind(stop, host, since, stopped_at)
+        is_deletion = stop is not None and stop.reason.is_requested
+        # Without Kubernetes' reasons, the changes are only a guess.
+        was_requested = is_deletion or (bool(changes) and self._pod_stops is not None)
+        if is_deletion:
+            stop_events = [*self._list_interference(changes, stopped_at), *stop_events]
+        elif not was_requested:
+            stop_events = [*self._list_transfers(since, stopped_at), *stop_events]
+        period = self._fault_history.find_cause_of_stop(
+            host, started_at=since, stopped_at=stopped_at, was_requested=was_requested
+        )
+        if period is not None:
+            return Cause(
+                fault=str(period.fault), events=((period.start, f"injected fault: {period.fault}"), *stop_events)
+            )
         events = (*map(self.describe, changes), *stop_events)
         if not changes:
             return Cause(events=events)
         return Cause(changes[-1], events=events, remedy=remedies.BY_METHOD.get(changes[-1].action.what))
+
+    def _list_transfers(self, started_at: float, stopped_at: float) -> list[Event]:
+        """Return each database's last leadership transfer, if the leader checker can have ended the server for it."""
+        since = max(started_at, stopped_at - TRANSFER_EFFECT_SECONDS)
+        recent = (change for change in self._changes if since <= change.action.at <= stopped_at)
+        transfers = {change.action.database: change for change in recent if change.action.what == "move_leadership"}
+        return [self.describe(change) for change in transfers.values()]
+
+    def _list_interference(self, changes: Sequence[Change], stopped_at: float) -> list[Event]:
+        """Return the interference between the last of ``changes`` and a pod deletion, which it may have caused."""
+        since = changes[-1].action.at if changes else self._started
+        return [event for event in self._interference if since <= event[0] <= stopped_at]
 
     def _find_pod_stop(self, node: str, since: float, stopped_at: float) -> PodStop | None:
         stops = [stop for stop in self._pod_stops or () if stop.node == node and stop.at >= since]

@@ -238,6 +238,23 @@ def test_scenario_names_checker_exit_only_for_quorum_loss_that_it_caused(release
     assert list_named_issues(str(raised.value)) == expected
 
 
+@pytest.mark.parametrize("earlier_fault", [None, FaultKind.SLOW_START])
+def test_explanation_of_checker_exit_includes_own_transfer(earlier_fault):
+    with create_lab(edits=(Edit("kube: leader checker polls", 1, 10),)) as cluster:
+        with scenario.observe(cluster, settle=False) as observation:
+            if earlier_fault is not None:
+                inject(cluster, earlier_fault, A)
+            inject(cluster, FaultKind.NODE_DOWN, C)
+            cluster.sleep(10)
+            cluster.move_leadership(Database.SB, A)
+            cluster.sleep(60)
+        with pytest.raises(AssertionError) as raised:
+            scenario.assert_quorum_never_lost(observation.outcome)
+    assert "sb leader to transfer leadership" in str(raised.value)
+    assert FaultKind.NODE_DOWN.value in str(raised.value)
+    assert FaultKind.SLOW_START.value not in str(raised.value), "a slow start cannot stop a running server"
+
+
 # -- Scripts and runbooks --
 
 SPEC = ClusterSpec()
