@@ -50,9 +50,9 @@ passed+=("$@")
 SECONDS=0
 
 read -ra command <<<"${OVNSWAP_COMMAND:-ovnswap}"
-is_search=
+is_search= paths=(:/)
 if [ "$base" = --search ]; then
-  is_search=yes
+  is_search=yes paths=(":(literal)$directory" ':(top,glob)**/ovnswap.toml')
   base=$(git hash-object -t tree /dev/null) || exit 2 # Every procedure differs from the empty tree.
 else
   git rev-parse --quiet --verify "$base^{commit}" >/dev/null || die "commit $base not found -> fetch it first"
@@ -80,7 +80,8 @@ record() {
   [ "$1" = 0 ] || [ $worst = 1 ] || worst=$1
 }
 
-git -C "./$up" diff -z --name-only --no-renames "$base" >"$old/changed" || die "git diff failed"
+git -c diff.relative=false diff -z --name-only --no-renames "$base" -- "${paths[@]}" >"$old/changed" ||
+  die "git diff failed"
 mapfile -d '' -t changed <"$old/changed"
 subjects=()
 if [ ${#changed[@]} -gt 0 ]; then
