@@ -36,6 +36,7 @@ from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import failure_key
 from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
 
@@ -49,7 +50,7 @@ class StageRunner:
 
     ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
     ``find_exemption`` is called for each failed run as it arrives, so that its control runs count toward the budget.
-    For a pull request, ``base`` repeats the failed runs after each phase of the schedule.
+    For a pull request, ``base`` repeats the failed runs.
     """
 
     def __init__(
@@ -149,9 +150,14 @@ class StageRunner:
         """Run whole phases, so that the results do not depend on the time or on the number of workers."""
         schedule, uses_fixed_list = self._schedule, self._settings.uses_fixed_list
         generate_phases = schedule.generate_fixed_phases if uses_fixed_list else schedule.generate_phases
+        seen_failures = set()
         for index, phase in enumerate(generate_phases(self._covered)):
             for summary in run(map(self._submit, phase)):
                 self._add_result(summary)
+                # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
+                if index > 0 and summary.has_failed and failure_key(summary) not in seen_failures:
+                    seen_failures.add(failure_key(summary))
+                    self._compare_with_base()
             self._lost += [*self._pending, *islice(phase, 1)]  # After a timeout, `run` takes no further cases.
             self._pending.clear()
             self._compare_with_base()
@@ -283,6 +289,12 @@ class StageRunner:
             for failure in group_failures(list(runs))
         )
 
+    def _put_new_problem_first(self, run: StageRun) -> StageRun:
+        stage, variant, summary = run
+        if self._base is None or not self._base_differences.get(summary.case):
+            return run
+        return stage, variant, self._base.put_new_problem_first(summary)
+
     def _summarize_pull_request(self) -> PullRequestResult | None:
         if self._settings.pull_request is None:
             return None
@@ -327,7 +339,7 @@ class StageRunner:
             other_releases=self._other_releases,
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
-            failures=self._group_failures(deciding),
+            failures=self._group_failures(map(self._put_new_problem_first, deciding)),
             inherited_failures=self._group_failures(map(convert_stall_to_failure, filter(self._is_inherited, runs))),
             pull_request=self._summarize_pull_request(),
             tolerated_failures=tuple(self._group_exempt_runs()),

@@ -341,7 +341,7 @@ class GateResult:
         if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
         if self.pull_request is not None and self.pull_request.has_missing_runs:
-            return f"not every case ran, because {self.incomplete_reason}"
+            return f"the gate stopped after {count_noun(self.runs, 'run')}, because {self.incomplete_reason}"
         return self._describe_insufficient_runs()
 
     def _describe_insufficient_runs(self) -> str:

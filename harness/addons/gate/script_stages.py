@@ -474,8 +474,12 @@ class _ScriptRunner:
     def _with_cause(self, failure: FailureMode) -> FailureMode:
         case = failure.shortest_run.case
         result, rerun = self._results[case], self.script.make_rerun_callback(case, self._settings.should_stop)
+        if (reported := failure.shortest_run.reasons[0]) in result.failures[1:]:
+            result = replace(result, selected_failure=reported)  # The base has the run's first failure too.
         change = (
-            result.suspect_change if case.hits else find_causing_change(self._subject, case.spec, result, rerun)
+            result.suspect_change
+            if case.hits or result.selected_failure
+            else find_causing_change(self._subject, case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
         summary = replace(failure.shortest_run, explanation=explain_script_failure(result))
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)

@@ -161,7 +161,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @click.option(
     "--faults",
     metavar="A,B",
-    help="Inject only these fault types, which `ovnswap rehearse --help` lists. "
+    help="Inject only these fault types, which docs/reference/rehearsals.md lists. "
     "Default: all except those that no procedure survives.",
 )
 @click.option(

@@ -97,6 +97,13 @@ def test_inherited_quorum_loss_does_not_hide_second_one(tmp_path):
     assert gate(repository, 1, *ONE_RUN)["stories"]
 
 
+def test_report_blames_new_bug_instead_of_worse_inherited_one(tmp_path):
+    repository = create_base(tmp_path, f"#!/bin/bash\n{DELETE_ALL}sleep 90\n")
+    repository.edit(SCRIPT, "sleep 90\n", "sleep 90\nkubectl -n kube-system rollout pause deployment/ovn-central\n")
+    failure = gate(repository, 1, *ONE_RUN)["stories"][0]
+    assert (failure["line"], failure["what"][:3]) == (4, "P13")
+
+
 @pytest.mark.parametrize(("added", "code"), [("# Reviewed.\n", 0), ("kubectl cordon kube-ovn-control-plane\n", 1)])
 def test_code_after_inherited_exit_does_not_pass_untested(added, code, tmp_path):
     repository = create_base(tmp_path, f"{CORRECT}false\necho finished\n")

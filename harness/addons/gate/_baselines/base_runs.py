@@ -6,10 +6,17 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from harness.addons.gate._baselines.compare import BaselineRunner
-from harness.addons.gate._baselines.inheritance import explain_new_failure, has_finished, has_lost_writes, is_failure
+from harness.addons.gate._baselines.inheritance import (
+    explain_new_failure,
+    find_new_problem,
+    has_finished,
+    has_lost_writes,
+    is_failure,
+)
 from harness.addons.gate._baselines.read_files import find_shared_change, has_same_code
 from harness.addons.gate._settings import GateSettings
 from harness.addons.gate.subject import Subject
+from harness.cluster._runs.explanation import Explanation
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import failure_key
@@ -44,7 +51,9 @@ class BaseRuns:
         """
         if obstacle := self._find_obstacle(all_runs):
             return {run.case: obstacle for run in failed}
-        reasons = {run.case: "a lost write is never inherited" for run in failed if has_lost_writes(run)}
+        reasons = {
+            run.case: "a lost write blocks even if the base has it too" for run in failed if has_lost_writes(run)
+        }
         others = [run for run in failed if run.case not in reasons]
         self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
         confirmed = set()
@@ -61,6 +70,14 @@ class BaseRuns:
                 break
             reasons[run.case] = reason
         return reasons
+
+    def put_new_problem_first(self, run: RunSummary) -> RunSummary:
+        """Return ``run`` for a report, which must not explain the base's old bug instead of the new one."""
+        bases = self._results.get(run.case)
+        problem = find_new_problem(run, bases[0]) if bases else ""
+        if not problem or problem == run.reasons[0]:
+            return run
+        return replace(run, reasons=tuple(dict.fromkeys([problem, *run.reasons])), explanation=Explanation(problem))
 
     def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
         is_normal_run = not run.case.hits and run.case.seed is None

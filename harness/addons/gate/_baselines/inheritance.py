@@ -48,14 +48,23 @@ def explain_new_failure(run: RunSummary, base: RunSummary) -> str:
     return difference and f"the base also fails this case, but {difference}"
 
 
-def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
+def find_new_problem(run: RunSummary, base: RunSummary) -> str:
+    """Return the first problem of ``run`` that ``base`` does not have, or has less often. Otherwise return ""."""
     unmatched = Counter(_identify_problem(problem, base) for problem in (*base.reasons, *base.leftovers))
     for problem in (*run.reasons, *run.leftovers):
         identity = _identify_problem(problem, run)
         if not unmatched[identity]:
-            yield f"this problem is new: {problem}"
+            return problem
         unmatched[identity] -= 1
-    if _count_quorum_losses(run) > _count_quorum_losses(base):  # A run reports equal violations only once.
+    return ""
+
+
+def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
+    if problem := find_new_problem(run, base):
+        yield f"this problem is new: {problem}"
+    # A run reports equal violations only once, so count the losses too. With a fault, their number depends on whether
+    # they happen to overlap the fault's own outage.
+    if not run.case.hits and _count_quorum_losses(run) > _count_quorum_losses(base):
         yield f"the number of quorum losses rose from {_count_quorum_losses(base)} to {_count_quorum_losses(run)}"
     if run.ends_without_quorum and not base.ends_without_quorum:
         yield "it ends with quorum"

@@ -101,15 +101,17 @@ class CaseSchedule:
         schedules = islice(self._queues.get("schedules", ()), schedule_count)
         yield map(self._start, chain(self._queues["calm"], schedules))
         corpus = map(self._start, self._queues.get("corpus", ()))
-        yield chain(self._take_first_round(), self._take_revealing(), corpus)
+        yield chain(self._take_revealing(), self._take_first_round(), corpus)
         yield from self._generate_retries(covered)
 
     def _take_revealing(self) -> Iterator[StageCase]:
-        """Yield the revealing faults that the first round lacks.
+        """Yield the revealing faults, which are the first of their stage.
 
-        That round prefers the moment of the lowest tolerance, which is too late to test a health check.
+        The first round lacks them, because it prefers the lowest tolerance. That is too late to test a health check.
         """
-        yield from self._take_required([case for case in self._alternatives if case.is_revealing])
+        faults = self._queues["faults"]
+        while (case := faults.peek()) is not None and case.is_revealing:
+            yield self._start(next(faults))
 
     def _generate_retries(self, covered: set[Combination]) -> Iterator[Iterator[StageCase]]:
         # A second try on another node usually has an effect. Only the remaining combinations need all their cases.

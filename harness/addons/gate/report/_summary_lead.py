@@ -21,6 +21,8 @@ from harness.addons.gate.report.text import (
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, FailureMode, GateResult
 from harness.util.quoting import clean
 
+_MAX_STEP_CHANGES = 5
+"""The length of the longest difference that is shown outside the collapsed sections."""
 _UNKNOWN_FIX = "ovnswap knows no standard fix for this failure. Replay the run to see its events"
 
 
@@ -30,6 +32,8 @@ def format_lead(result: GateResult) -> Iterator[str]:
     yield from (f"{source}: {_escape_text(describe_outcome(result))}", "")
     if result.verdict == FAILED:
         yield from _format_cause(result)
+        if 0 < len(result.step_changes) <= _MAX_STEP_CHANGES:
+            yield from ("", "Changed steps:", *_format_code([*map(clean, result.step_changes)], "diff"))
         if approval := format_approval(result):
             yield from _format_code(approval, "text")
     elif result.verdict == INCONCLUSIVE:
@@ -65,8 +69,15 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
     yield _format_item("Line", locate_failure(result, failure))
     yield _format_item("Problem", describe_problem(result, failure))
     yield _format_item("Injected fault", ", ".join(faults) or "none")
+    if (
+        result.subject.file
+        and not result.subject.is_cluster_specific
+        and run.case.wanted.node
+        and not failure.lab_nodes
+    ):
+        yield _format_item("Target", f"{run.case.wanted.node}; the gate substitutes the lab's nodes for the file's")
     if failure.base_difference:
-        yield _format_item("Why it is new", failure.base_difference)
+        yield _format_item("Why it is not inherited", failure.base_difference)
     yield _format_item("Fix", fix or _UNKNOWN_FIX)
     yield _format_item("Replay", failure.lab_nodes)
     yield from _format_code([format_replay_command(result, run.case)], "sh")

@@ -175,7 +175,9 @@ def _format_details(result: GateResult) -> Iterator[str]:
     yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
     yield from (f"- {_escape_cell(line.strip())}" for line in format_other_releases(result))
     if result.baseline_metrics is not None:
-        yield f"- baseline ({_escape_cell(result.baseline_name)}): {format_metrics_line(result.baseline_metrics)}"
+        cases = count_noun(result.compared_runs, "fault-free case" if result.pull_request else "case")
+        metrics = format_metrics_line(result.baseline_metrics)
+        yield f"- baseline ({_escape_cell(result.baseline_name)}), in {cases}: {metrics}"
     if result.incomplete_reason:
         yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
     if result.exempt_runs:

@@ -142,7 +142,7 @@ def describe_problem(result: GateResult, failure: FailureMode) -> str:
         problem = format_violation(_describe_with_script_error(failure))
     else:
         problem = _describe_stuck_step(failure) or describe_cause(run)
-    outage = f". This run had no quorum for {run.without:.0f} s" if round(run.without) else ""
+    outage = f". This run had no quorum for {run.without:.0f} s in total" if round(run.without) else ""
     return clean(problem + outage)
 
 
@@ -315,7 +315,7 @@ def format_long_stall(result: GateResult) -> list[str]:
         return []
     explanation = result.long_stall_explanation.lines() if result.long_stall_explanation is not None else []
     if result.long_stall is not None and result.long_stall.base_difference:
-        explanation.append(f"new: {clean(result.long_stall.base_difference)}")
+        explanation.append(f"not inherited: {clean(result.long_stall.base_difference)}")
     return [*explanation, f"replay: {format_replay_command(result, result.long_stall_case)}"]
 
 
@@ -392,7 +392,7 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
         yield f"  on {failure.variant.description}"
     yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
     if failure.base_difference:
-        yield f"  new: {clean(failure.base_difference)}"
+        yield f"  not inherited: {clean(failure.base_difference)}"
     if details:
         example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
         other = example.node if example is not None and example.has_named_target and example.node != node else ""

@@ -189,6 +189,8 @@ class ScriptRun:
     """The command or check that made the script exit with an error. Only the interpreter knows it."""
     known_issues: KnownIssues = field(default_factory=KnownIssues, repr=False, compare=False)
     """The documented upstream bugs and limits that the run's events match, even if the run passed."""
+    selected_failure: str = ""
+    """The failure that :attr:`blame` must explain, or "" for the main one."""
 
     @property
     def known_issue(self) -> str:
@@ -346,7 +348,8 @@ class ScriptRun:
         return self._attribute_harm()
 
     def _attribute_harm(self) -> Blame | None:
-        harm = [symptom for symptom in self._symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
+        symptoms = (self.selected_failure,) if self.selected_failure else self._symptoms
+        harm = [symptom for symptom in symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
         if self.evidence is None or not harm:
             return None
         blame = attribute_failure(self.evidence, harm, has_finished=self.code == 0)

@@ -21,11 +21,13 @@ from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.addons.gate.stages import StageCase, build_stages
 from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.cluster._runs.explanation import Explanation
+from harness.cluster.event_tags import Outage
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
+from harness.util.tagged_text import tag
 from tests.support.cli import ovnswap
 from tests.support.gate import succeed
 
@@ -40,7 +42,7 @@ def generate_faults():
     for step in (1, 2, 3):
         for node in "abc":
             case = replace(CASE, hits=(PlannedFault(step, Position.BEFORE, "crash", node),))
-            yield StageCase("faults", VARIANT, case, 3, is_revealing=(step, node) == (2, "c"))
+            yield StageCase("faults", VARIANT, case, 3, is_revealing=step == 1 and node != "c")
 
 
 STAGES = build_stages(
@@ -99,6 +101,11 @@ def test_timeout_at_any_run_is_inconclusive(simulate, runs):
     assert gate(simulate, simulate, budget=runs + 1).verdict == PASSED
 
 
+def test_new_failure_blocks_although_gate_times_out_afterwards():
+    result = gate(lambda case: lose_quorum(case) if case.hits else succeed(case), budget=28)
+    assert (result.verdict, result.pull_request.has_missing_runs) == (FAILED, True)
+
+
 def test_rare_failure_of_base_is_inherited_unless_it_now_occurs_with_usual_timing():
     def fail_with(seed):
         return lambda case: lose_quorum(case) if case.seed == seed else succeed(case)
@@ -153,6 +160,13 @@ def test_every_format_shows_inherited_failure_with_replay(simulate):
 )
 def test_failure_is_inherited_only_if_base_fails_as_badly(run, is_inherited):
     assert (not explain_new_failure(run, violate("P1", "P2", stalls=(0.0, 100.0)))) == is_inherited
+
+
+def test_number_of_quorum_losses_counts_only_without_fault():
+    losses = ((1.0, tag("lost", Outage.NO_QUORUM)),) * 2
+    base = violate("P2", story=losses[:1])
+    assert explain_new_failure(violate("P2", story=losses), base)
+    assert not explain_new_failure(violate("P2", story=losses, case=next(generate_faults()).case), base)
 
 
 def test_incomplete_change_is_new_if_script_no_longer_reports_error():
