@@ -50,6 +50,8 @@ _CALL_BY_PATH_PATTERN = re.compile(
 )
 """The absolute path of a program that the lab replaces with its own version."""
 _REBOOT_MODULE = re.compile(r"\breboot:|\b(?:action|module): *[\w.]*reboot\b")
+_BATCH_OF_HOSTS = re.compile(r"""(?m)^[ -]*serial:(?! *["']?1["']? *(?:#|\r?$))""")
+"""A play's batch size, unless it is one host."""
 _DEFAULT_ANSIBLE_FORKS = 5
 _NODE_ARGUMENT_PATTERN = re.compile(
     r"(?:^ssh (?:\S+@)?|\b(?:label|get|delete|annotate|taint|describe|patch) (?:nodes?|no)[ /]|nodeName=|/nodes/"
@@ -169,8 +171,8 @@ class PreparedProgram:
                 (copy := folder / f"script{number}").write_text(rewritten, encoding="utf-8")
                 copy.chmod(0o755)
                 options += ["--ro-bind", str(copy), join_path(self.directory, name or Path(self.command[1]).name)]
-        # The reboot module waits for its node, so a single fork would hide that all nodes reboot concurrently.
-        if any(_REBOOT_MODULE.search(text) for text in self.file_contents.values()):
+        # A reboot or a pod deletion waits for its target, so a single fork would hide that they are concurrent.
+        if any(_REBOOT_MODULE.search(text) or _BATCH_OF_HOSTS.search(text) for text in self.file_contents.values()):
             options += ["--setenv", "ANSIBLE_FORKS", str(_DEFAULT_ANSIBLE_FORKS)]
         return [*options, *mount_stubs(get_stubs(), folder, self.visible_paths), "--chdir", self.directory]
 
