@@ -112,6 +112,7 @@ class WorstMargin(Invariant):
         self._unobserved: set[Database] = set()
         self._latest: dict[Database, QuorumSample] = {}
         self._measured_until = 0.0
+        self._lost_at: dict[Database, float] = {}
         self._seen_with_leader: set[Database] = set()
 
     def on_look(self, view: ClusterView) -> None:
@@ -140,9 +141,12 @@ class WorstMargin(Invariant):
         new_outages = self.context.outages.record_sample(sample)
         before = self.margins.get(database, 0)
         if margin < 0 <= before:
+            self._lost_at[database] = sample.at
             self._record_quorum_loss(sample, new_outages)
         elif before < 0 <= margin and database in self.excused:
             self.excused.remove(database)
+            if self._lost_at[database] <= self.context.excused_until:
+                self.context.exempt_quorum_loss(sample.at)  # The outage has delayed the other actor's rollout.
             if not self.excused:
                 self.context.probes_fail_until = sample.at + FAULT_GRACE_SECONDS
         self.samples.append(sample)

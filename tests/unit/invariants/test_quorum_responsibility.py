@@ -242,3 +242,13 @@ def test_guarded_replacement_is_not_blamed_for_operator_fault(name):
     summary = single_run.run(replace(REPLACEMENT, hits=(plan_operator_fault(name),)))
     assert summary.verdict is not single_run.Verdict.VOID
     assert not {violation.invariant for violation in summary.violations} & {"P1", "P2"}
+
+
+def test_foreign_rollout_stays_exempt_if_lost_node_delays_it():
+    with closing(create_cluster("sim", SPEC)) as lab:
+        plan = procedures.guarded.remove(lab.view(), C)
+    resume = max(number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.ResumeRollout))
+    hits = (PlannedFault(resume, Position.AFTER, "template"), PlannedFault(resume, Position.AFTER, "node-loss", A))
+    summary = single_run.run(Case(PlanRequest("guarded", "remove", C), SPEC, hits))
+    assert summary.without > 180
+    assert "P2" not in {violation.invariant for violation in summary.violations}

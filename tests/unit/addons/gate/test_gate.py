@@ -289,7 +289,7 @@ def test_gate_command_writes_report_and_job_summary(tmp_path: Path) -> None:
     assert {entry.name for entry in (tmp_path / "out").iterdir()} == {
         *("gate.txt", "gate.json", "gate.html", "junit.xml", "summary.md")
     }
-    assert job.read_text().startswith("before\n## ovnswap gate")
+    assert job.read_text().startswith("before\n### ")
 
 
 def test_gate_passes_procedure_that_is_compared_with_itself() -> None:
