@@ -31,7 +31,7 @@ from harness.invariants.procedure import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import Step
+from harness.procedures.steps import SetEnv, Step
 from harness.runner._explain.trace import RunTrace
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.journal import Journal
@@ -319,7 +319,8 @@ class ObservedExecutor(ExecutorWrapper):
     def _allow_reaction_time(self, watch: Callable[[Progress], None] | None, progress: Progress) -> None:
         """Check a step without a precondition like the same command in a script, and then call ``watch``."""
         if progress.kind == "started":
-            has_precondition = type(progress.step).blocked is not Step.blocked
+            # SetEnv checks only that its workload exists, so it cannot notice a failed member either.
+            has_precondition = type(progress.step).blocked not in (Step.blocked, SetEnv.blocked)
             self.observer.monitor.context.reaction_seconds = 0.0 if has_precondition else REACTION_SECONDS
             if not (has_precondition or progress.step.read_only):
                 self.observer.look(self.observer.current_view())  # Record the live members before a fault is injected.
