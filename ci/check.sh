@@ -201,7 +201,7 @@ nightly_first_round() {
   done
 }
 
-# The gate uses every core, and its coverage depends on its time, so these tests run one at a time.
+# The gate uses every core and has a timeout, so these tests run one at a time.
 nightly_workflow() {
   system_packages && { has kubectl || api_server; } || return 0
   SIM_WORKERS=0 stage "unchanged workflow from init" run_simulated workflow nightly needs_full_budget
