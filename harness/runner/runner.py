@@ -27,6 +27,7 @@ from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_py
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
 from harness.procedures.steps._command import CommandFailed, RunCommand
+from harness.procedures.steps._warnings import receive_warnings
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.runner._election_timers import TimerOverride
@@ -91,6 +92,7 @@ class Progress:
 
     A ``restarted`` event reports an ovn-central pod that restarted during the step. Its ``text`` is a heading followed
     by the last lines of the pod's log. A ``note`` reports a change that is not a step, such as a longer election timer.
+    It also reports a warning, such as a check that could not run.
     """
 
     kind: str
@@ -157,6 +159,7 @@ class Runner:
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
         self._rebuild_guard = RebuildGuard(self._executor)
+        self._warnings: set[tuple[int, str]] = set()
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -172,6 +175,10 @@ class Runner:
             Interrupted: The operator pressed Ctrl-C.
             StoppedSafe: The :class:`StopControl` stopped the run between two steps.
         """
+        with receive_warnings(self._report_warning):
+            return self._run_plan()
+
+    def _run_plan(self) -> RunResult:
         if refusals := self._plan.refusals:
             more = f" (and {len(refusals) - 1} more)" if len(refusals) > 1 else ""
             self._write_journal("refused", checks=[check.as_dict() for check in refusals])
@@ -385,6 +392,16 @@ class Runner:
 
     def _report_timer(self, text: str) -> None:
         self._write_journal("election-timer", seen=text, at=self._executor.now())
+        self._report_note(text)
+
+    def _report_warning(self, text: str) -> None:
+        """Report ``text`` once per step, because a step may repeat its checks at every poll."""
+        if (key := (len(self._outcomes), text)) not in self._warnings:
+            self._warnings.add(key)
+            self._write_journal("warning", seen=text, at=self._executor.now())
+            self._report_note(f"warning: {text}")
+
+    def _report_note(self, text: str) -> None:
         number = min(len(self._outcomes) + 1, len(self._plan.steps))
         self._report_progress("note", number, self._plan.steps[number - 1], text)
 

@@ -48,7 +48,7 @@ from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
 from harness.report.text import check_lines
 from harness.report.wording import format_margin, short_subject
-from harness.runner import Runner
+from harness.runner import Progress, Runner
 from harness.runner.runner import procedure_option
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import find_tag
@@ -223,7 +223,7 @@ class _Walkthrough:
             try:
                 if answer == "r" and self.locked is not None:
                     single_step = Plan(ProcedureName.GUIDED, self.request.verb, None, None, (step,))
-                    result = Runner(self.locked.executor, single_step).run()
+                    result = Runner(self.locked.executor, single_step, watch=_print_note).run()
                     for line in format_port_lines(single_step, result.outcomes):
                         print_message(line)
                 elif answer and self.load_file is not None and Path(answer).exists():
@@ -244,6 +244,11 @@ class _Walkthrough:
                 continue
             for line in (f"not done yet: {clean(pending)}", *_unlisted_leader_lines(view)):
                 print_message(line)
+
+
+def _print_note(progress: Progress) -> None:
+    if progress.kind == "note":
+        print_message(clean(progress.text))
 
 
 def _show_step(
