@@ -9,6 +9,7 @@ subset of them. A run continues without these methods, with the following effect
 
 - Without ``compact_log``, a recovery reports that the members keep the bootstrap snapshot.
 - Without ``control_northd``, a run does not transfer ovn-northd's lock, so sb can stall for longer.
+- Without ``probe_client_ports``, a run warns that the members' client ports were not checked.
 - Without ``file_damage``, files count as unverified. A node may then not stop, and a pod restart in a plan issues a
   Python warning.
 """
@@ -22,12 +23,13 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast
 
 from harness.cluster import DATABASES
+from harness.cluster.client_ports.probes import PortProbe, add_missing_probes
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from harness.cluster import ClusterView, Database, NodeFiles, Report, RolloutStatus
+    from harness.cluster import ClusterView, Database, Node, NodeFiles, Report, RolloutStatus
     from harness.cluster._ports.owners import OwnerResource
     from harness.cluster.client_history import Client
     from harness.cluster.faults import Fault, FaultKind, FaultPlan
@@ -244,6 +246,14 @@ def control_northd(executor: Executor, node: str, *commands: str) -> Reply:
     return send(node, *commands) if send is not None else Reply(1, "this backend cannot control ovn-northd")
 
 
+def probe_client_ports(executor: Executor, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+    """Call the optional method :meth:`ClientPorts.probe_client_ports`. Without it, every result is unknown."""
+    probe = find_optional_method(executor, ClientPorts.probe_client_ports)
+    if probe is None:
+        return add_missing_probes((), {node.address: "this backend has no such check" for node in nodes})
+    return probe(nodes)
+
+
 class NodeCommands(Protocol):
     """Further operations that an operator or a runbook performs. Labs that simulate Kubernetes support them."""
 
@@ -354,6 +364,13 @@ class FileChecks(Protocol):
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
         """Check that :meth:`Executor.found_cluster` can keep every row of the file."""
+
+
+class ClientPorts(Protocol):
+    """An optional method that connects to the members as their clients do. It changes nothing."""
+
+    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+        """Connect from the ovn-central pod on each of ``nodes`` to both client ports of each other node."""
 
 
 class ElectionTimers(Protocol):

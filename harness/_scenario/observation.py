@@ -27,9 +27,11 @@ from harness.executor import Capability, EventLog, LabExecutor, find_optional_me
 from harness.executors._call_reports import is_observed
 from harness.invariants import Invariant
 from harness.procedures.plan import Plan
+from harness.procedures.steps.client_ports import probe_members
 from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
 from harness.runner import Pace, RunResult
 from harness.runner._explain.tracebacks import hide_own_frames
+from harness.runner.final_write import await_write
 from harness.runner.session import AttemptResult
 
 _NO_PLAN = Plan("", OBSERVED, None, None, ())
@@ -144,13 +146,17 @@ def _observe(
                 observation._results[-1] if plan is not None else RunResult(_NO_PLAN, steps, started, executor.now())
             )
             session.ended("done")
+            ended = executor.now()
             if settle:
                 _settle(session, client, plan)
+                if all(map(session.view().leader, DATABASES)):
+                    await_write(session, client, since=ended)
         finally:
             history = session.history = client.stop()
         if settle:
             session.sleep(REPLICATION_DELAY)
         end = replace(read_end_state(executor, plan or _NO_PLAN, history), before=session.before)
+        end = replace(end, port_probes=probe_members(executor, end.view))
         if session.defers_ovs_restart:
             end = replace(end, defers_ovs_restart=True)
         if settle and plan is not None:  # An incomplete change must fail even if the test does not call assert_end.

@@ -8,6 +8,7 @@ exist.
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Protocol
@@ -59,6 +60,11 @@ class History:
     rests: tuple[tuple[float, float], ...] = ()
     undelayed: History | None = field(default=None, kw_only=True, repr=False, compare=False)
 
+    @property
+    def is_measured(self) -> bool:
+        """Whether the client was able to try writes at all."""
+        return True
+
     def without_backoff(self) -> History:
         """Return the history as it would be if a simulated ovn-northd reconnected immediately.
 
@@ -105,6 +111,15 @@ class History:
         index, stopped = DATABASES.index(database), self.stopped
         times = [w.acknowledged for w in self.writes if w.database is database and w.acknowledged is not None]
         return sorted(times + [rest[index] for rest in self.rests if rest[index] <= stopped])
+
+    def last_acknowledgement(self, database: Database) -> float:
+        """Return the time at which ``database`` last acknowledged a write, or minus infinity if it never did."""
+        return max(self.acknowledgement_times(database), default=-math.inf)
+
+    @property
+    def pause(self) -> float:
+        """The seconds for which the client waits on purpose after each write."""
+        return WRITE_INTERVAL
 
     def gaps(self, database: Database) -> list[tuple[float, float]]:
         """Return the (start, end) of each interval without an acknowledgement from ``database``, in order."""

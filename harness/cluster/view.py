@@ -16,6 +16,7 @@ from harness.cluster._logs.acceptance import Acceptance
 from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
 from harness.cluster._logs.lines import Message
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord
 from harness.cluster.start_failure import PodLog
@@ -498,6 +499,7 @@ class ClusterView:
         evidence: The abnormal log lines and pod messages that are not known to be old.
         certificates: The expiry dates of the TLS certificates that were read.
         chains: The results of verifying each member's certificate against its CA bundle.
+        port_probes: The attempts to connect to the members' client ports. It is empty if none were made.
         accepted: The findings whose risk the operator has accepted.
         runs: The recorded runs, oldest first, if the run records were read.
         unfinished_run: The recorded run that can be resumed, if the run records were read.
@@ -527,6 +529,7 @@ class ClusterView:
     evidence: tuple[Evidence, ...] = field(default=(), repr=False, compare=False)
     certificates: tuple[Certificate, ...] = field(default=(), repr=False, compare=False)
     chains: tuple[ChainCheck, ...] = field(default=(), repr=False, compare=False, kw_only=True)
+    port_probes: tuple[PortProbe, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     accepted: tuple[Acceptance, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     runs: tuple[RunRecord, ...] = field(default=(), repr=False, compare=False, kw_only=True)
     unfinished_run: RunRecord | None = field(default=None, repr=False, compare=False, kw_only=True)

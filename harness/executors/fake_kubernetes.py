@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
+from itertools import permutations
 from typing import Any, Generic, TypeVar
 
 from fake_kube._ovn_remote import format_ovn_remote, read_ovn_remote
@@ -14,13 +15,14 @@ from fake_kube.kube_ovn import OVS_DAEMONSET, install
 from fake_kube.objects import EPOCH
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
-from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles, Report, health
+from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, Node, NodeFiles, Report, health
 from harness.cluster._ovs_restart.counting import SwitchReader
 from harness.cluster._ovs_restart.sb_remote import OVS_APP
 from harness.cluster._runs.commands import CommandLog
 from harness.cluster._runs.pod_stops import PodStop, StopReason
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
+from harness.cluster.client_ports.probes import PortProbe, PortState, add_missing_probes
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.installation import Installation
 from harness.cluster.names import CONTROLLER
@@ -155,6 +157,23 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
     def _query_without_kubelet(self) -> tuple[Report, ...]:
         nodes = [node for node in self.machines.hosts if self.kube.is_kubelet_stopped(node)]
         return tuple([self.query_server(database, node) for node in nodes for database in DATABASES])
+
+    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+        """See :class:`harness.executor.ClientPorts`."""
+        errors = {node.address: self.kube.find_kubelet_error(node.name) for node in nodes}
+        probes = []
+        for source, target in permutations(nodes, 2):
+            if errors[source.address]:
+                continue
+            for database in DATABASES:
+                error = self.connect_as_client(database, source.name, target.address)
+                state = PortState.BLOCKED if error else PortState.OPEN
+                probes.append(PortProbe(source.address, target.address, database.client_port, state, error))
+        return add_missing_probes(probes, errors)
+
+    def connect_as_client(self, database: Database, node: str, address: str) -> str:
+        """Connect from ``node`` to the client port of ``database`` at ``address``. Return the error, or ""."""
+        raise NotImplementedError
 
     def previous_log(self, pod: str, lines: int) -> Reply:
         """Return the last ``lines`` lines that the pod's previous container logged, like ``kubectl logs -p``."""

@@ -17,6 +17,7 @@ from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster._runs.symptom import Symptom
 from harness.cluster.client_history import History
+from harness.cluster.client_ports.probes import PortProbe
 from harness.util.tagged_text import find_tag, keep_tags, tag
 
 if TYPE_CHECKING:
@@ -38,6 +39,7 @@ class EndState:
         before: The state of the cluster before the procedure.
         tool: The errors that ``ovsdb-tool check-cluster`` reported, by database, if the backend has real files.
         defers_ovs_restart: Whether the procedure leaves OVN_DB_IPS of the DaemonSets outdated on purpose.
+        port_probes: The attempts to connect to the members' client ports.
     """
 
     view: ClusterView
@@ -49,6 +51,7 @@ class EndState:
     before: ClusterView | None = None
     tool: Mapping[Database, str] = field(default_factory=dict)
     defers_ovs_restart: bool = False
+    port_probes: tuple[PortProbe, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

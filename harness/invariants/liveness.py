@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
 from harness.cluster._runs.symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.addresses import host_of
+from harness.cluster.client_history import History
+from harness.cluster.client_ports.probes import PortProbe
+from harness.cluster.client_ports.problems import find_port_problems, list_serving_members
 from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
 from harness.cluster.problem_tags import ProblemKind
 from harness.invariants.actions import Ending
@@ -14,7 +17,7 @@ from harness.invariants.base import EndState, Grade, Invariant
 from harness.util.tagged_text import tag
 
 WRITE_RECOVERY_SECONDS = 60.0
-"""The time, in seconds on the executor's clock, after the last fault within which a client write must be acknowledged.
+"""The time, in seconds on the executor's clock, within which a write must be acknowledged if no fault is active.
 
 A client retries every 0.5 s, ovn-northd's back-off is not counted, and an election takes at most two timeouts.
 """
@@ -23,32 +26,47 @@ A client retries every 0.5 s, ovn-northd's back-off is not counted, and an elect
 class Converged(Invariant):
     """Checks that the cluster recovers after the last fault ends (:attr:`RunContext.disturbed`).
 
-    Client writes are only checked if the client kept running for at least :data:`WRITE_RECOVERY_SECONDS` after the
-    last fault.
+    The run must not end in a write stall that has lasted :data:`WRITE_RECOVERY_SECONDS` since the last fault. Callers
+    keep the client running until a write has arrived (:func:`harness.runner.final_write.await_write`).
     """
 
     id = "L1"
     statement = (
-        "After all faults have ended, each database has one leader, all members follow it and are caught up, and "
-        "client writes succeed again."
+        "After all faults have ended, each database has one leader, all members follow it and are caught up, clients "
+        "can connect to every member, and a client's write reaches nb and sb."
     )
     source = "TigerBeetle VOPR (liveness on a core)"
     grade = Grade.ORDER
 
     def at_end(self, end: EndState) -> Iterable[str]:
         problems = [text for database in DATABASES for text in _convergence_problems(end.view, database)]
-        faults_ended, history = self.context.disturbed, end.history
-        if (
-            history is None
-            or faults_ended < 0
-            or history.stopped - max(faults_ended, history.started) < WRITE_RECOVERY_SECONDS
-        ):
-            return problems
-        for database in DATABASES:
-            if max(history.acknowledgement_times(database), default=-1.0) < faults_ended:
-                period = NO_WRITES_PERIOD.format(seconds=history.stopped - faults_ended)
-                problems.append(with_symptom(f"{database} acknowledged no writes {period} the last fault", "no writes"))
+        problems += describe_blocked_ports(end.view, end.port_probes)
+        if end.history is not None:
+            problems += describe_missing_writes(end.history, self.context.disturbed)
         return problems
+
+
+def describe_blocked_ports(view: ClusterView, probes: Sequence[PortProbe]) -> list[str]:
+    """Describe each member to which clients cannot connect. Members without a status in ``view`` are exempt."""
+    serving = {node.address for node in list_serving_members(view)}
+    relevant = [probe for probe in probes if {probe.source, probe.target} <= serving]
+    return [
+        with_symptom(f"{problem.seen} -> {problem.todo}", "client port blocked", problem.host)
+        for problem in find_port_problems(view, relevant)
+    ]
+
+
+def describe_missing_writes(history: History, faults_ended: float) -> list[str]:
+    """Describe each database whose last write stall did not end, not counting the time until ``faults_ended``."""
+    problems = []
+    for database in DATABASES if history.is_measured else ():
+        last_write = max(history.last_acknowledgement(database) + history.pause, history.started)
+        seconds = history.stopped - max(last_write, faults_ended)
+        if seconds >= WRITE_RECOVERY_SECONDS:
+            event = "the last fault" if faults_ended > last_write else "its last write was due"
+            text = f"{database} acknowledged no writes {NO_WRITES_PERIOD.format(seconds=seconds)} {event}"
+            problems.append(with_symptom(text, "no writes"))
+    return problems
 
 
 def _convergence_problems(view: ClusterView, database: Database) -> list[str]:

@@ -58,6 +58,7 @@ TRANSIENT_CHECKS = (
     "ROLLOUT",
     "leader-alone",
     "no-connection",
+    "pending-addition",
     access.EXEC_FAILED,
 )
 """The IDs of the preflight checks that can fail temporarily, for example during an election or a pod restart."""

@@ -14,6 +14,7 @@ from pathlib import Path
 from harness.cluster import ClusterView, health
 from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.addresses import is_ip
+from harness.cluster.client_ports.problems import find_port_problems
 from harness.cluster.database_copy import with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
@@ -42,6 +43,7 @@ from harness.procedures._notes.installer import describe_finished_run
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps.client_ports import probe_until_open
 from harness.report.run_outcome import RunOutcome
 from harness.runner.runner import procedure_option
 from harness.util.quoting import word
@@ -415,6 +417,9 @@ def require_health(locked: LockedCluster) -> None:
         )
     if problems := health.all_problems(locked.executor.view()):
         raise StepFailed(problems[0], why="the run has finished, but the cluster is not healthy", todo="ovnswap status")
+    probes = probe_until_open(locked.executor)
+    for problem in find_port_problems(locked.executor.view(), probes):
+        raise StepFailed(problem.seen, why=problem.why, todo=f"{problem.todo}, then run ovnswap verify")
 
 
 def request_to_continue(record: RunRecord, procedure: str | None, command: str) -> PlanRequest:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
+from harness.cluster.client_history import Client
 from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
@@ -22,6 +23,7 @@ from harness.runner import Pace, Progress
 from harness.runner._unplanned_stops import StopDetector
 from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
+from harness.runner.final_write import await_write
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
@@ -90,8 +92,7 @@ def run(
             ).error
             seconds = lab.executor.now() - started
             if error is None:
-                session.ended("done")
-                wait_until_settled(session)
+                _await_end_state(session, client)
             if not isinstance(error, Interrupted):
                 audit.record_statuses("after", recorder.view)
         except OvnswapError as failed:  # The client failed to start, or the final poll failed.
@@ -124,6 +125,15 @@ def run(
         switch_restarts=session.observer.read_switch_restarts(),
         unplanned_stops=tuple(stop_detector.stops),
     )
+
+
+def _await_end_state(session: MonitoredExecutor, client: Client | None) -> None:
+    """After the last step, wait until the cluster is healthy and a further write of ``client`` has arrived."""
+    finished = session.now()
+    session.ended("done")
+    wait_until_settled(session)
+    if client is not None:
+        await_write(session, client, since=finished)
 
 
 def _find_lowest_tolerance(session: MonitoredExecutor) -> dict[str, int]:

@@ -27,6 +27,8 @@ class Advice(Enum):
     """The advice ends with a command that needs access to the cluster, and has no alternative."""
     CHOOSE_COPY = auto()
     """The operator must select the authoritative copy of a database with ``--copy``."""
+    OPEN_PORTS = auto()
+    """Open ports in a firewall. No plan can do that, so an unfinished change would stop again."""
     NO_COPY = auto()
     """No readable copy of a database is left, and starting a node would not provide one."""
 

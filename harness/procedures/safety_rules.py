@@ -111,6 +111,15 @@ REMAINING_FILES = SafetyRule(
     script="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
     commands="Run ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
 )
+CLIENT_PORTS = SafetyRule(
+    "CLIENT-PORTS",
+    "A change starts, stops a running member or ends only if clients can connect to every member that remains.",
+    (steps.AwaitInOrder, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
+    apply="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
+    guide="Shows the check of the printed commands, or makes it if it runs the step.",
+    script="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
+    commands="Connect to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
+)
 ADDRESS_LISTED = SafetyRule(
     "ADDRESS-LISTED",
     "A remaining member's pod is deleted only if NODE_IPS lists its address.",
@@ -343,12 +352,21 @@ WRITES_KEPT = _declare_apply_only(
     instead="Run ovnswap verify afterwards, which detects lost ports, but no other lost rows.",
 )
 
+WRITE_ARRIVES = _declare_apply_only(
+    "WRITE-ARRIVES",
+    "A change succeeds only if a write reaches nb and sb after its last step.",
+    (steps.ConfirmEnd,),
+    apply="Waits for the next write of its probe, unless --no-write-probe is set.",
+    instead="Run ovnswap verify --canary afterwards, which creates a pod.",
+)
+
 RULES = (
     SAME_CLUSTER,
     LOCK_FREE,
     OTHERS_HEALTHY,
     FILES_INTACT,
     REMAINING_FILES,
+    CLIENT_PORTS,
     ADDRESS_LISTED,
     NODE_LABELED,
     NEW_NODE_FIRST,
@@ -374,6 +392,7 @@ RULES = (
     NEW_CLUSTER_SERVED,
     END_HEALTHY,
     WRITES_KEPT,
+    WRITE_ARRIVES,
 )
 
 

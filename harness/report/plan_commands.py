@@ -13,12 +13,22 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact
 from harness.procedures.safety_rules import SafetyRule
-from harness.procedures.steps import AwaitInOrder, Label, RunCommand, Step, Unlabel
+from harness.procedures.steps import (
+    AwaitInOrder,
+    ConfirmEnd,
+    Label,
+    MakeRoom,
+    Remove,
+    RollNextPod,
+    RunCommand,
+    Step,
+    Unlabel,
+)
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
 from harness.report._exports.check_commands import format_label_selector
-from harness.report._exports.guarded_commands import add_checks
+from harness.report._exports.guarded_commands import add_checks, check_client_ports
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
 from harness.util.tagged_text import find_tag, has_tag, keep_tags
@@ -98,6 +108,8 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
                 if knows_label
                 else (_list_labeled_nodes_command(projected, [node.name for node in projected.labelled()]),)
             )
+        if len(lines_by_step) == first_check and isinstance(step, AwaitInOrder) and _is_membership_change(steps):
+            lines += tuple(check_client_ports(projected, [*find_old_addresses(steps), *step.down]))
         lines_by_step.append(tuple(_insert_lookups(add_checks(step, projected, lines), view)))
     return tuple(lines_by_step)
 
@@ -125,6 +137,17 @@ def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ..
         return clean("; ".join(_insert_lookups([line], view)))
 
     return tuple(undo(step, projected) for step, projected in zip(steps, project_views(steps, view), strict=True))
+
+
+def find_old_addresses(steps: Sequence[Step]) -> list[str]:
+    """Return the addresses that leave the cluster. Their nodes need no label, and NODE_IPS need not list them."""
+    addresses = {step.address for step in steps if isinstance(step, Remove)}
+    addresses |= {step.leaver for step in steps if isinstance(step, RollNextPod | MakeRoom)}
+    return sorted(addresses - {""})
+
+
+def _is_membership_change(steps: Sequence[Step]) -> bool:
+    return any(isinstance(step, ConfirmEnd) for step in steps)
 
 
 def _is_documented_procedure(steps: Sequence[Step]) -> bool:

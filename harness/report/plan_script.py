@@ -16,6 +16,7 @@ from importlib import resources
 
 from harness.cluster import CENTRAL, ClusterView, Fact
 from harness.cluster._backups.copy_scripts import PRINT_BACKUP
+from harness.cluster.client_ports.script import PROBE_SCRIPT
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.procedures._notes.timing import NoteTiming, select_notes
@@ -26,10 +27,8 @@ from harness.procedures.steps import (
     CheckDirectory,
     ForgetNode,
     ListPods,
-    MakeRoom,
     PauseRollout,
     PlanPhase,
-    Remove,
     ResumeRollout,
     RollNextPod,
     RunCommand,
@@ -46,7 +45,7 @@ from harness.report._exports.rollback import (
     format_reverse_commands,
 )
 from harness.report._exports.script_preconditions import add_precondition
-from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, step_commands
+from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_addresses, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
 from harness.report.wording import compute_safe_points, execution_node
@@ -86,6 +85,7 @@ _FUNCTION_FILES = (
     "backup",
     "deployment",
     "file_check",
+    "client_ports",
     "restart_checks",
     "rollout",
     "kick",
@@ -345,19 +345,13 @@ def _load_functions() -> dict[str, str]:
     directory = resources.files(__package__).joinpath("plan_functions")
     text = "\n".join(directory.joinpath(f"{name}.sh").read_text(encoding="utf-8") for name in _FUNCTION_FILES)
     text = text.replace("@PRINT_BACKUP@\n", textwrap.indent(PRINT_BACKUP, "    "))
+    text = text.replace("@PROBE_SCRIPT@\n", textwrap.indent(PROBE_SCRIPT, "    "))
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}
 
 
 def isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:
     """Return the departing and joining addresses if their servers cannot reach each other, otherwise ()."""
     return next((step.apart for step in steps if isinstance(step, RollNextPod) and step.apart), ())
-
-
-def _find_old_addresses(steps: Sequence[Step]) -> list[str]:
-    """Return the addresses that leave the cluster. Their nodes need no label, and NODE_IPS need not list them."""
-    addresses = {step.address for step in steps if isinstance(step, Remove)}
-    addresses |= {step.leaver for step in steps if isinstance(step, RollNextPod | MakeRoom)}
-    return sorted(addresses - {""})
 
 
 def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
@@ -367,7 +361,7 @@ def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
         leaving, joining = ((node.name if (node := view.node_at(item)) else "") for item in addresses)
         lines[0] += f" leaving={word(leaving)} joining={word(joining)}"
     accepts_stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in steps)
-    lines.append(f"old_ips={word(' '.join(_find_old_addresses(steps)))}")
+    lines.append(f"old_ips={word(' '.join(find_old_addresses(steps)))}")
     lines.append(f"accept_stall={word('yes' if accepts_stall else '')} ignored_ip='' victim_node='' is_restarting=''")
     if view.knows(Fact.LABEL):
         lines.append(f"label={word('='.join(view.label))}")

@@ -137,7 +137,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
             rows = format_count(count, "row")
             lines.append(f"backup:  {rows} of {step.database} from {step.source}, saved in {clean(recorded.reply)}")
     if run.end is not None:
-        lines += end_lines(run.end)
+        lines += end_lines(run.end, has_tested_writes=run.history is not None and run.history.is_measured)
     return [*lines, *format_port_lines(run.plan, run.steps)]
 
 
@@ -203,7 +203,7 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
     return [*lines, *(f"note:    {clean(text)}" for text in end.abandoned_rows)]
 
 
-def end_lines(end: EndCheckResult) -> list[str]:
+def end_lines(end: EndCheckResult, *, has_tested_writes: bool = True) -> list[str]:
     """Format the final state of the cluster."""
     lines = []
     for name, members in end.members.items():
@@ -212,12 +212,16 @@ def end_lines(end: EndCheckResult) -> list[str]:
         lines.append(f"{name}:      {format_count(len(members), 'member')} ({', '.join(members)}), {leader_text}")
     lines += [f"problem: {clean(problem)}" for problem in end.problems]
     lines += [f"BROKEN:  {clean(violation)}" for violation in end.violations]
+    if end.unchecked_ports:
+        lines.append(f"warning: {clean(end.unchecked_ports)}")
     if end.problems or end.violations or end.lost:
         return lines
     if end.unfinished_change is not None:
         lines.append("end:     all members are caught-up voters; addresses and labels were not checked")
     else:
-        lines.append("end:     healthy: all members are caught-up voters; addresses and labels match")
+        verdict = "healthy" if has_tested_writes and not end.unchecked_ports else "healthy as far as checked"
+        omission = "" if has_tested_writes else "; no write was tested"
+        lines.append(f"end:     {verdict}: all members are caught-up voters; addresses and labels match{omission}")
         lines += [
             f"except:  {clean(name)} keeps its old OVN_DB_IPS. To update it, see ovnswap explain DRIFT"
             for name in end.deferred

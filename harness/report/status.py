@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
@@ -159,6 +159,7 @@ def build_status_report(
         # the change would wait for it forever.
         others = {node.address: node.ready for node in view.nodes if node.name not in change.nodes}
         blockers = [check for check in findings if not all(others.get(host, True) for host in check.hosts)]
+        blockers += _find_firewall_problems(view, findings)
         if not (blockers or change.goes_on):
             changed_hosts = {node.address for node in view.nodes} - {*others}
             # The change cannot continue for another reason. Ignore the ROLLOUT finding, because the run itself paused
@@ -178,6 +179,12 @@ def build_status_report(
     is_settled = change is None and health.all_member_hosts(view) == set(view.node_ips)
     deferred = tuple(workload.name for workload in find_deferred(view)) if is_settled else ()
     return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies, deferred)
+
+
+def _find_firewall_problems(view: ClusterView, findings: Sequence[Check]) -> list[Check]:
+    """Return the findings about blocked ports, except those of a node that the change has removed from NODE_IPS."""
+    problems = (check for check in findings if has_tag(check.todo, Advice.OPEN_PORTS))
+    return [check for check in problems if set(check.hosts).issubset(view.node_ips)]
 
 
 def _find_outage(view: ClusterView, findings: tuple[Check, ...], rebooting: tuple[str, ...]) -> Check | None:

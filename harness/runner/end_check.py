@@ -10,11 +10,13 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
 from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
+from harness.cluster.client_ports.problems import describe_unchecked_ports
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
 from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitVoter
+from harness.procedures.steps.client_ports import probe_until_open
 from harness.runner.session import end_state
 from harness.util.tagged_text import find_tag
 
@@ -50,6 +52,8 @@ class EndCheckResult:
     """The DaemonSets whose OVN_DB_IPS is outdated, but lists a member of every quorum."""
     unfinished_change: UnfinishedChange | None = None
     """The change during which a restore ran. The settings that it has yet to update were not checked."""
+    unchecked_ports: str = ""
+    """The reason why the members' client ports were not all checked, or ""."""
 
 
 def wait_until_settled(executor: LabExecutor) -> None:
@@ -95,7 +99,8 @@ def check_end_state(
             executor.timing.election,
             "followers to catch up",
         )
-    end = replace(_read_end_state(executor, plan, history), before=before)
+    port_probes = probe_until_open(executor) if finished else ()
+    end = replace(_read_end_state(executor, plan, history), before=before, port_probes=port_probes)
     end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
     grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
     change = _find_unfinished_change(plan)
@@ -115,6 +120,7 @@ def check_end_state(
         abandoned_rows=tuple(_describe_abandoned_rows(end, monitor)),
         unchecked_databases=_find_unchecked_databases(end),
         unfinished_change=change,
+        unchecked_ports=describe_unchecked_ports(end.view, end.port_probes),
     )
 
 

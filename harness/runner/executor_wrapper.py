@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from harness.cluster import Database
+from harness.cluster import Database, Node
 from harness.cluster._ovs_restart.counting import SwitchReader, watch_switches
 from harness.cluster._runs.pod_stops import PodStop, read_pod_stops
 from harness.cluster._runs.quorum import QuorumReader, watch_quorum
+from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.faults import FaultKind
 from harness.executor import (
     AgentRemotes,
@@ -26,6 +27,7 @@ from harness.executor import (
     check_member_file,
     control_northd,
     previous_log,
+    probe_client_ports,
 )
 
 P = ParamSpec("P")
@@ -119,6 +121,9 @@ class ExecutorWrapper:
 
     def file_damage(self, database: Database, node: str) -> str | None:
         return check_member_file(self.inner, database, node)
+
+    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+        return probe_client_ports(self.inner, nodes)
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
         return check_conversion(self.inner, database, node, source)

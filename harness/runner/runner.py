@@ -22,20 +22,23 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.procedures.diagnosis import blocking_findings
+from harness.procedures.advice_tags import Advice
+from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
 from harness.procedures.steps._command import CommandFailed, RunCommand
 from harness.procedures.steps._warnings import receive_warnings
+from harness.procedures.steps.base import Problem
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.runner._election_timers import TimerOverride
 from harness.runner._rebuild_guard import RebuildGuard
+from harness.runner.client_port_guard import ClientPortGuard
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
-from harness.util.tagged_text import keep_tags
+from harness.util.tagged_text import has_tag, keep_tags
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
@@ -160,6 +163,8 @@ class Runner:
         self._timers = TimerOverride(self._executor, self._report_timer)
         self._rebuild_guard = RebuildGuard(self._executor)
         self._warnings: set[tuple[int, str]] = set()
+        self._checks_ports = protected and plan.verb in MEMBERSHIP_VERBS
+        self._port_guard = ClientPortGuard(self._executor, plan)
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -212,11 +217,12 @@ class Runner:
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
-                # A client can write only if its OVN_DB_IPS lists the leader. A member may be missing from that list,
-                # for example because another tool has reverted it. Before stopping, transfer leadership away from
-                # each unlisted member, so that the clients can keep writing.
+                # A client can write only if its OVN_DB_IPS lists the leader, and it can connect to it. A member may be
+                # missing from that list, for example because another tool has reverted it. Before stopping, transfer
+                # leadership away from each such member, so that the clients can keep writing.
                 with suppress(OvnswapError):
-                    for host in sorted(find_members_unknown_to_clients(view := self._executor.view())):
+                    unlisted = find_members_unknown_to_clients(view := self._executor.view())
+                    for host in sorted({*unlisted, *self._port_guard.blocked_hosts}):
                         transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
             self._timers.restore()
             raise
@@ -313,13 +319,15 @@ class Runner:
 
     def _await_precondition(self, number: int, step: Step, view: ClusterView) -> ClusterView:
         """Wait until the step's precondition holds, and return the view that satisfies it."""
-        if (problem := step.blocked(view)) is None:
+        problem, view = self._check_precondition(step, view)
+        if problem is None:
             return view
         self._report_wait("waiting", number, step, reason=problem.seen)
+        remaining: Problem | None = problem
 
         def ready() -> bool:
-            nonlocal view
-            remaining = step.blocked(view := self._executor.view())
+            nonlocal remaining, view
+            remaining, view = self._check_precondition(step, self._executor.view())
             if remaining is None or remaining.fatal:
                 return True
             self._report_wait("waiting", number, step, reason=remaining.seen)
@@ -327,7 +335,7 @@ class Runner:
 
         with suppress(WaitTimeout):
             self._executor.wait(ready, extend_timeout(PRECONDITION_TIMEOUT, self._database_size), problem.seen)
-        if (remaining := step.blocked(view)) is None:
+        if remaining is None:
             return view
         if not self._has_changed_cluster:
             raise Refused(remaining.seen, why=remaining.why, todo=remaining.todo)
@@ -337,6 +345,20 @@ class Runner:
             else self._blocking_finding_advice()
         )
         raise StepFailed(remaining.seen, why=remaining.why, todo=todo)
+
+    def _check_precondition(self, step: Step, view: ClusterView) -> tuple[Problem | None, ClusterView]:
+        """Return the problem that blocks ``step``, or None, together with the view on which the step can act."""
+        if (problem := step.blocked(view)) is not None or not self._checks_ports:
+            return problem, view
+        started = self._executor.now()
+        is_first_change = self._is_guarded_change and not self._has_acted
+        if (problem := self._port_guard.check(step, view, is_first_change=is_first_change)) is not None:
+            if self._has_changed_cluster:
+                self._port_guard.move_leaders(view)
+            return problem, view
+        if self._executor.now() - started > self._executor.timing.poll:  # A member may have failed in the meantime.
+            view = self._executor.view()
+        return step.blocked(view), view
 
     def _await_completion(self, number: int, step: Step) -> None:
         started = self._executor.now()
@@ -415,6 +437,9 @@ class Runner:
             for finding in blocking_findings(view, target_addresses):
                 fix = RemedyFinder(view, lambda _node: None).add_remedy(finding.check).one_line_fix
                 return f"{fix}; then rerun this command to resume"
+            for check in findings(view):  # These are omitted above if they concern only the new node.
+                if has_tag(check.todo, Advice.OPEN_PORTS):
+                    return f"{check.one_line_fix}; then rerun this command to resume"
         return DEFAULT_RESUME_ADVICE
 
     def _resume_advice(self) -> str:

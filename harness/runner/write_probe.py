@@ -82,6 +82,14 @@ class ProbeHistory(History):
     failure_reason: str = ""
     interval: float = INTERVAL
 
+    @property
+    def is_measured(self) -> bool:
+        return not self.failure_reason
+
+    @property
+    def pause(self) -> float:
+        return self.interval
+
     def gaps(self, database: Database) -> list[tuple[float, float]]:
         writes = (write for write in self.writes if write.database is database)
         return [(w.invoked, w.acknowledged or self.stopped) for w in writes] or [(self.started, self.started)]

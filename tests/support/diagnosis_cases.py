@@ -21,6 +21,7 @@ from harness.cluster import (
 from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
 from harness.cluster._logs.lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.addresses import raft_address
+from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import DONE, RunRecord
@@ -81,6 +82,12 @@ def with_certificate(seconds_left: float) -> Situation:
 
 def with_symptom(kind: SymptomKind, cluster: Cluster | None = None) -> Situation:
     return replace((cluster or healthy(3)).view(), symptoms=(Symptom(kind, "log.txt, line 2", "a line", C, "sb"),)), {}
+
+
+def with_port_probe(state: PortState) -> Situation:
+    view = healthy(3).view()
+    source, target, *_ = (node.address for node in view.nodes)
+    return replace(view, port_probes=(PortProbe(source, target, 6642, state, "timed out"),)), {}
 
 
 def with_rejected_file(*nodes: str) -> Situation:
@@ -451,6 +458,8 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "recent-error": lambda: with_log_line("ovsdb-server: fsync failed", 20),
     "possible-error": lambda: with_log_line("ovsdb-server: fsync failed", None),
     "empty-nb": lambda: with_symptom(SymptomKind.EMPTY_NB),
+    "client-port-blocked": lambda: with_port_probe(PortState.BLOCKED),
+    "client-ports-not-checked": lambda: with_port_probe(PortState.UNKNOWN),
     "ports-not-checked": lambda: with_symptom(SymptomKind.UNREAD_PORTS),
     "northd-failure": lambda: with_symptom(SymptomKind.NORTHD_FAILURE),
     "stale-client": lambda: with_symptom(SymptomKind.STALE_DATA),
@@ -566,6 +575,8 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "recent-error": (lambda: with_log_line("ovsdb-server: fsync failed", None), "possible-error"),
     "possible-error": (lambda: with_log_line("ovsdb-client: receive failed (Connection reset by peer)", 20), ""),
     "empty-nb": (lambda: with_symptom(SymptomKind.UNREAD_PORTS), "ports-not-checked"),
+    "client-port-blocked": (lambda: with_port_probe(PortState.UNKNOWN), "client-ports-not-checked"),
+    "client-ports-not-checked": (lambda: with_port_probe(PortState.OPEN), ""),
     "ports-not-checked": (lambda: with_symptom(SymptomKind.EMPTY_NB), "empty-nb"),
     "northd-failure": (lambda: with_symptom(SymptomKind.STALE_DATA), "stale-client"),
     "stale-client": (lambda: with_symptom(SymptomKind.NORTHD_FAILURE), "northd-failure"),

@@ -9,6 +9,7 @@ from harness.addons.cmdline._ovnswap_syntax import CLUSTER_OPTIONS, split_argume
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.errors import BadInput, ExitCode
+from harness.procedures.steps.client_ports import add_port_probes
 from harness.report import json_data, text
 from harness.report.status import IncompleteChange, StatusReport, build_status_report
 
@@ -43,7 +44,7 @@ def require_kube_backend(backend: str) -> None:
 
 
 def _build_report(changes: ChangeLog) -> StatusReport:
-    view = changes.cluster.view()
+    view = add_port_probes(changes.cluster, changes.cluster.view())
     files = {node.name: changes.cluster.files(node.name) for node in view.nodes}
     change = None
     if (request := changes.stopped_request) is not None:

@@ -17,7 +17,8 @@ from harness.procedures.request import PlanRequest
 
 _READ_ONLY_EXEC = re.compile(
     r"^exec in \S+ (?!.*cluster/(kick|leave|change))"
-    r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|ovsdb-client (-\S+ )*wait |(ls|cat|test|\[|ovsdb-server) )",
+    r"(.*cluster/(status|cid|sid)|.*get-db-storage-status|.* list-dbs |ovsdb-client (-\S+ )*wait "
+    r"|(ls|cat|test|\[|ovsdb-server) )",
     re.DOTALL,
 )
 

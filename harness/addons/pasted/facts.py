@@ -14,6 +14,7 @@ from harness.addons.pasted._collections import unwrap
 from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
 from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
+from harness.addons.pasted.client_ports import ProbeLine, find_probe_lines
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.pasted.file_checks import FileCheck, find_file_checks, find_harmless_lines
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
@@ -117,6 +118,7 @@ class PastedFacts:
     without_container: list[str] = field(default_factory=list)
     """The pods in which an exec failed because the container was not running."""
     file_checks: list[FileCheck] = field(default_factory=list)
+    port_probes: list[ProbeLine] = field(default_factory=list)
     symptoms: list[SymptomLine] = field(default_factory=list)
     namespaces: list[str] = field(default_factory=list)
     """The namespaces used in commands that query ovn-central."""
@@ -130,7 +132,7 @@ class PastedFacts:
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
         facts: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         facts += [*self.pods_node_ips, *self.enable_ssl, *self.node_reports, *self.file_checks]
-        facts += self.northd_probe_intervals
+        facts += [*self.northd_probe_intervals, *self.port_probes]
         facts += [entry for entry in self.scaled if entry[1] == 0]
         return (
             len(facts) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
@@ -260,12 +262,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.enable_ssl += details.enable_ssl(section)
         # Read versions from plain text only. A Node object lists cached images, which may be years old.
         facts.releases.read(section)
-    file_checks, symptoms = list(find_file_checks(section, command)), list(find_symptom_lines(section, command))
-    facts.file_checks += file_checks
-    facts.symptoms += symptoms
-    # These lines are harmless or get their own findings, so do not also report them as unexplained signs of a fault.
-    explained = {check.source.line for check in file_checks if check.error} | find_harmless_lines(section)
-    explained |= {item.source.line for item in symptoms if item.kind is not SymptomKind.NO_LEADER_LABEL}
+    explained = _read_check_results(facts, section, command)
     lists_all = not command.lists_some
     for part in split_tables(pods):
         facts.pods.append(Listing(part[0].source, part, lists_all, is_object or all(row.whole for row in part)))
@@ -298,6 +295,19 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
     elif not is_object:
         fault_lines = find_fault_lines(section, command.pod, understood)
         facts.troubles += (item for item in fault_lines if item.source.line not in explained)
+
+
+def _read_check_results(facts: PastedFacts, section: CommandSection, command: ParsedCommand) -> set[int]:
+    """Add the section's file checks, symptoms and port probes to ``facts``, and return the numbers of their lines."""
+    file_checks, symptoms = list(find_file_checks(section, command)), list(find_symptom_lines(section, command))
+    facts.file_checks += file_checks
+    facts.symptoms += symptoms
+    # These lines are harmless or get their own findings, so do not also report them as unexplained signs of a fault.
+    explained = {check.source.line for check in file_checks if check.error} | find_harmless_lines(section)
+    explained |= {item.source.line for item in symptoms if item.kind is not SymptomKind.NO_LEADER_LABEL}
+    probe_lines = list(find_probe_lines(section))
+    facts.port_probes += probe_lines
+    return explained | {item.source.line for item in probe_lines}
 
 
 def _read_objects(facts: PastedFacts, section: CommandSection) -> tuple[list[PodRow], list[NodeRow], bool]:

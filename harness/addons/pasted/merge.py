@@ -9,6 +9,7 @@ from harness.addons.pasted import server_reports as members
 from harness.addons.pasted._evidence import ResolvedEvidence
 from harness.addons.pasted._failed_requests import report_failed_queries
 from harness.addons.pasted._storage_owners import add_queried_pods, find_unidentified_damage, mark_unidentified
+from harness.addons.pasted.client_ports import resolve_probes
 from harness.addons.pasted.command_effects import NODES
 from harness.addons.pasted.facts import PastedFacts
 from harness.addons.pasted.file_checks import apply_file_checks, find_checked_nodes
@@ -183,12 +184,16 @@ def merge_facts(
         certificates=evidence.certificates,
         chains=evidence.chains,
     )
+    view = replace(view, port_probes=resolve_probes(found.port_probes, view))
     files = _merge_files(view, found, place)
-    unread = (*_unused_input(view, found, inferred, without_address, remarks.earlier), *_describe_old_lines(evidence))
+    unread = (
+        *_unused_input(view, found, inferred, without_address, remarks.earlier),
+        *_describe_old_lines(evidence),
+        *_describe_unused_listings(found, place),
+    )
     assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
     if not named:
         assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
-    unread = (*unread, *_describe_unused_listings(found, place))
     checked_nodes = find_checked_nodes(found.file_checks, place)
     return KnownCluster(view, tuple(assumptions), files or None, unread, checked_nodes=checked_nodes)
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from dataclasses import replace as replace_fields
+from functools import partial
+from operator import attrgetter
 from pathlib import Path
 
 import click
@@ -20,7 +22,15 @@ from harness.cli.options.run import RunOptions, allow_commands_option, control_o
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
+from harness.cluster._reversible import MEMBERSHIP_VERBS
 from harness.cluster._transfer_risk import can_transfer_stop_leader
+from harness.cluster.client_ports.probes import PortProbe
+from harness.cluster.client_ports.problems import (
+    MANUAL_CHECK,
+    describe_unchecked_ports,
+    find_port_problems,
+    ignore_departing_member,
+)
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
@@ -38,8 +48,19 @@ from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
-from harness.procedures.steps import ClearFiles, CompareBackup, Problem, RollNextPod, RunCommand, SetAside, Step
+from harness.procedures.steps import (
+    AwaitInOrder,
+    ClearFiles,
+    CompareBackup,
+    ConfirmEnd,
+    Problem,
+    RollNextPod,
+    RunCommand,
+    SetAside,
+    Step,
+)
 from harness.procedures.steps._transfer import can_transfer
+from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._exports.guarded_commands import move_leader_off
 from harness.report._exports.rollback import Rollback, find_rollbacks, format_standalone
@@ -80,7 +101,10 @@ def _guide(context: click.Context, request: PlanRequest, plan: Plan | None = Non
         ) as locked:
             executor = locked.executor
             executor.verify_files(executor.view())  # Later views include the damage that this finds.
-            _Walkthrough(request, plan, lambda: (executor.view(), executor.files), locked).run(parsed_options)
+            probe = partial(probe_members, executor)
+            _Walkthrough(request, plan, lambda: (executor.view(), executor.files), locked, probe_ports=probe).run(
+                parsed_options
+            )
         return
     current = snapshot.take_snapshot(source)
     snapshot.print_assumptions(current)
@@ -101,7 +125,7 @@ class _Walkthrough:
     """An interactive walkthrough of a plan.
 
     On a real cluster, ``locked`` is the session that can run steps. Otherwise, ``load_file`` loads an updated cluster
-    file.
+    file. ``probe_ports`` tests the members' client ports, or returns the results in that file.
     """
 
     request: PlanRequest
@@ -109,6 +133,7 @@ class _Walkthrough:
     read_cluster: ClusterReader
     locked: operate.LockedCluster | None = None
     load_file: Callable[[str], None] | None = None
+    probe_ports: Callable[[ClusterView], Sequence[PortProbe]] = attrgetter("port_probes")
 
     def run(self, options: RunOptions) -> None:
         """Guide the operator until the last step is done or the operator quits."""
@@ -198,10 +223,20 @@ class _Walkthrough:
         if error is not None:
             raise error
 
+    def _find_pending(self, plan: Plan, step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
+        """Return the condition that ``step`` is waiting for. The health checks of a change include the client ports."""
+        pending = pending_condition(step, view, files)
+        if pending or plan.verb not in MEMBERSHIP_VERBS or not isinstance(step, AwaitInOrder | ConfirmEnd):
+            return pending
+        probes = ignore_departing_member(self.probe_ports(view), plan.old.address if plan.old is not None else "")
+        if unchecked := describe_unchecked_ports(view, probes):
+            print_message(f"warning: {clean(unchecked)} -> {MANUAL_CHECK}")
+        return next((f"{problem.seen} -> {problem.todo}" for problem in find_port_problems(view, probes)), "")
+
     def _prompt_until_done(self, plan: Plan, number: int, step: Step) -> bool:
         """Prompt until the step is done or skipped. Return False if the operator quits."""
         view, files = self.read_cluster()
-        if step.satisfied(view) if step.unseen else not pending_condition(step, view, files):
+        if step.satisfied(view) if step.unseen else not self._find_pending(plan, step, view, files):
             print_message(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
             return True
         has_shown_commands = _show_step(plan, number, view, files, holds_lock=self.locked is not None)
@@ -222,7 +257,7 @@ class _Walkthrough:
                 return True
             try:
                 if answer == "r" and self.locked is not None:
-                    single_step = Plan(ProcedureName.GUIDED, self.request.verb, None, None, (step,))
+                    single_step = Plan(ProcedureName.GUIDED, self.request.verb, plan.old, None, (step,))
                     result = Runner(self.locked.executor, single_step, watch=_print_note).run()
                     for line in format_port_lines(single_step, result.outcomes):
                         print_message(line)
@@ -236,7 +271,7 @@ class _Walkthrough:
                 print_message(f"failed: {error}")
                 continue
             view, files = self.read_cluster()
-            pending = "" if step.unseen else pending_condition(step, view, files)
+            pending = "" if step.unseen else self._find_pending(plan, step, view, files)
             if not pending:
                 return True
             if not has_shown_commands:

@@ -19,6 +19,7 @@ from harness.cli.options.values import selected_versions
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
 from harness.cluster.addresses import is_ip
+from harness.cluster.client_ports.problems import list_serving_members
 from harness.errors import BadInput, parsing_file
 from harness.operations import connection
 from harness.report.status import IncompleteChange
@@ -96,9 +97,10 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             description = connection.describe_cluster(executor)
             return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
     from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
+    from harness.procedures.steps.client_ports import add_port_probes
 
     with labs.open_lab(source) as lab:
-        view = lab.view()
+        view = add_port_probes(lab, lab.view())
         files = {node.name: lab.files(node.name) for node in view.nodes}
         return ClusterSnapshot(view, source.describe(), files, example=source.unnamed)
 
@@ -164,6 +166,8 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
     assumptions = parsed.assumptions
     if view.versions.ovs != parsed.view.versions.ovs and not options.ovs:
         assumptions += (f"OVS is {view.versions.ovs}, the version in Kube-OVN {view.versions.kube_ovn}",)
+    if collected_at is not None and not view.port_probes and len(list_serving_members(view)) > 1:
+        assumptions += ("clients can connect to every member (not in the input; the current collect.sh checks this)",)
     snapshot = ClusterSnapshot(
         view, names or "pasted output", parsed.files, assumptions, parsed.unread, read_at=collected_at
     )

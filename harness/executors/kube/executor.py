@@ -23,6 +23,7 @@ from harness.cluster._runs.quorum import QuorumReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
+from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
@@ -38,6 +39,7 @@ from harness.executors.kube import (
     _node_logs,
     _port_access,
     _reconnect,
+    client_ports,
     discovery,
     lease,
     ovsdb_commands,
@@ -236,6 +238,12 @@ class KubernetesExecutor(ClusterExecutor):
         if problem is None:
             return ""
         return problem.error if problem.state is FileState.DAMAGED else None
+
+    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+        """See :class:`harness.executor.ClientPorts`."""
+        pods = self._central_pods_by_node(self._list_pods(f"app={CENTRAL}"))
+        containers = {node.address: self._container(pods[node.name]) if node.name in pods else None for node in nodes}
+        return client_ports.probe_from_containers(self.api, containers)
 
     def _check_file(self, node: str, database: Database) -> FileProblem | None:
         return self.directories.check_file(node, list(self._list_pods(fields=f"spec.nodeName={node}")), database.file)

@@ -25,6 +25,8 @@ from harness.cluster._backups.copy_scripts import CONVERT, LOAD, TIMER_OPTION
 from harness.cluster._backups.restore_scripts import STAGE, TRANSACT
 from harness.cluster._runs.quorum import QuorumReader
 from harness.cluster.chassis import delete_command
+from harness.cluster.client_ports.probes import TIMED_OUT
+from harness.cluster.client_ports.script import ATTEMPT_TIMEOUTS
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
 from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
@@ -88,6 +90,9 @@ COMMAND_TIMEOUT = 10
 OVS_DAEMONSET = "ovs-ovn"
 
 __all__ = ["OvsdbExecutor", "describe_missing"]
+
+_MIN_CONNECT_TIMEOUT = 1.0
+"""The shortest timeout of a connection attempt, in real seconds. The time scale does not speed up a busy machine."""
 
 
 class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
@@ -525,6 +530,20 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         leaders = [(status.term, host.address) for host, status in statuses if status is not None and status.is_leader]
         term, address = max(leaders, default=(0, ""))
         return address, term
+
+    def connect_as_client(self, database: Database, node: str, address: str) -> str:
+        error = ""
+        for seconds in ATTEMPT_TIMEOUTS:
+            try:
+                timeout = max(seconds * self.spec.time_scale, _MIN_CONNECT_TIMEOUT)
+                self.machines.require_machine(node).query_server_state(database, address, timeout)
+            except TimeoutError:
+                error = TIMED_OUT
+            except (OSError, jsonrpc.Refused) as failure:
+                error = str(failure)
+            else:
+                return ""
+        return error
 
     def file_damage(self, database: Database, node: str) -> str | None:
         if self.kube.is_kubelet_stopped(node):

@@ -12,6 +12,7 @@ from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profi
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
 from harness.cluster._runs.quorum import QuorumLog, QuorumReader
+from harness.cluster.client_ports.probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
@@ -157,6 +158,15 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             return Report(node, database, None, server.error)
         file_bytes = None if self.spec.sizes is None else self.spec.sizes.of(database) * MIB
         return Report(node, database, member_status(status), file_bytes=file_bytes)
+
+    def connect_as_client(self, database: Database, node: str, address: str) -> str:
+        source, target = self.machines.require_machine(node), self.machines.find_by_address(address)
+        if target is None or not self.machines.is_reachable(source, target):
+            return TIMED_OUT
+        server = target.server(database)
+        if server is None:
+            return REFUSED
+        return TIMED_OUT if server.paused else ""
 
     def status_text(self, database: Database, node: str) -> Reply:
         report = self.status(database, node)

@@ -24,6 +24,7 @@ from harness.errors import OvnswapError
 from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput, read_pods
 from harness.operations._verify.served_cluster import describe_empty_nb
 from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
+from harness.procedures.steps.client_ports import probe_members
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -42,11 +43,11 @@ def find_started_unready_pods(view: ClusterView) -> list[Pod]:
 def add_evidence(
     executor: KubernetesExecutor, view: ClusterView, *, has_started: bool = False, accepted: tuple[Acceptance, ...] = ()
 ) -> ClusterView:
-    """Return ``view`` with the abnormal messages of its ovn-central pods, and the state of their certificates.
+    """Return ``view`` with the abnormal messages of its ovn-central pods, their certificates and client ports.
 
     If ``has_started`` is set, errors count as warnings. The fault that stopped a run has usually left errors in the
-    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb.
-    ``accepted`` is stored in the view.
+    logs, and they must not delay resuming or rolling back an incomplete change. Neither must an empty nb. The runner
+    checks the client ports where such a run needs them. ``accepted`` is stored in the view.
     """
     responding = {node for database in DATABASES for node, _ in view.statuses(database)}
     running = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node in responding]
@@ -73,6 +74,7 @@ def add_evidence(
         logs=tuple(logs),
         evidence=drop_repetitions(evidence),
         certificates=tuple(filter(None, dates)),
+        port_probes=() if has_started else probe_members(executor, view),
         chains=tuple(chain for output in outputs for chain in output.parse_chains()),
     )
 

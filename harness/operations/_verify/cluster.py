@@ -9,6 +9,7 @@ from harness.cluster import ClusterView
 from harness.cluster._logs.acceptance import Acceptance
 from harness.cluster.preflight import Check
 from harness.operations._backups.port_checks import verify_ports
+from harness.operations._verify.client_ports import report_client_ports
 from harness.operations._verify.last_run import check_last_run, find_recorded_change
 from harness.operations._verify.member_files import report_member_files, report_skipped_files
 from harness.operations._verify.northd import verify_northd
@@ -31,7 +32,7 @@ def verify_cluster(executor: KubernetesExecutor, accepted: tuple[Acceptance, ...
     view, files = inspect_cluster(executor, accepted)
     change = find_recorded_change(executor, view)
     # These checks query the leaders and pods in the view, so they come before the file check, which can take minutes.
-    service_checks = [*_check_ports(executor, view), verify_northd(view, executor)]
+    service_checks = [*report_client_ports(view), *_check_ports(executor, view), verify_northd(view, executor)]
     if change is not None and change.live and not change.is_reservation:
         file_checks = [report_skipped_files()]
     else:

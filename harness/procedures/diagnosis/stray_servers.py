@@ -11,10 +11,12 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Node, NodeFiles, Pod, health
 from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import has_no_cluster
+from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact
 from harness.util.quoting import word
+from harness.util.tagged_text import tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,9 +118,12 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
     remotes = joiner.status.remotes if joiner.status is not None else ()
     host = host_of(pair[1].address) if pair is not None else next(iter((*running, *map(host_of, remotes))), "")
     opened = f"timeout 5 bash -c {word(f'</dev/tcp/{host}/{database.raft_port} && echo open')}"
-    todo = f"allow {joiner.node} to reach {host} on port {database.raft_port}, and it will join automatically. "
-    todo += 'If the first command prints "open", the port is reachable, so check the log for certificate errors'
-    return todo, (kubectl.in_pod(view, joiner.node, opened), kubectl.server_log_command(view, database, joiner.node))
+    ports = " and ".join(str(each.raft_port) for each in DATABASES)
+    todo = f"allow TCP ports {ports} between {joiner.node} and the members in the firewalls, and it will join "
+    todo += 'automatically. If the first command prints "open", the port is reachable, so check the log for '
+    todo += "certificate errors"
+    commands = kubectl.in_pod(view, joiner.node, opened), kubectl.server_log_command(view, database, joiner.node)
+    return tag(todo, Advice.OPEN_PORTS), commands
 
 
 def is_stuck(view: ClusterView, database: Database, joiner: JoiningServer) -> bool:

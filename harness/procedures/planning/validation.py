@@ -8,9 +8,18 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.procedures import diagnosis
+from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis._upgrades import detect_unfinished_upgrade
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import nb_leader, size, stale_input, symptoms, tls
+from harness.procedures.diagnosis.conditions import (
+    client_ports,
+    nb_leader,
+    non_members,
+    size,
+    stale_input,
+    symptoms,
+    tls,
+)
 from harness.procedures.diagnosis.conditions._logged_faults import detect_plan_warnings
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup, check_readiness_after_kick
 from harness.procedures.diagnosis.unread_files import check_readable
@@ -18,6 +27,7 @@ from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.steps import ClearFiles, ForgetNode, KeepPodForLast, Label, Unlabel
 from harness.util.quoting import word
+from harness.util.tagged_text import has_tag
 
 MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
 """Check IDs.
@@ -63,6 +73,7 @@ def validate_plan(
     checks += check_readiness_after_kick(view, plan.steps)
     checks += stale_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
+    checks += client_ports.detect_unchecked_ports.detect(view)
     checks += size.detect_warnings(view)
     checks += detect_unfinished_upgrade.detect(view)
     checks += detect_plan_warnings(view, [finding.check for finding in findings])
@@ -97,6 +108,9 @@ def _check_joining_node(view: ClusterView, plan: Plan, new: Target, files: Files
     """Check that the servers on ``new`` can join, and that the files which the plan clears there are readable."""
     # A joining server must use the same protocol (TCP or TLS) as the members.
     checks = [*tls.tls_switched.detect(view), *check_leader_lookup(view, (new.address,))]
+    # The pod of a server that cannot join is Ready, so the order of steps would treat it as a member.
+    joins = (check for check in non_members.detect_pending_addition.detect(view) if check.hosts == (new.address,))
+    checks += [check for check in joins if has_tag(check.todo, Advice.OPEN_PORTS)]
     node = view.node(new.node)
     if node and any(isinstance(step, ClearFiles) and step.node == node.name for step in plan.steps):
         checks += check_readable(view, files or {}, node)

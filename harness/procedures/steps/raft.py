@@ -357,6 +357,16 @@ class AwaitNotReady(Goal):
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
+    def tend(self, executor: Executor, view: ClusterView) -> None:
+        """Delete the pod if its servers are still trying to join, because such a pod stays Ready and has no data."""
+        pod = view.central_pod(self.node)
+        statuses = [status for database in DATABASES for node, status in view.statuses(database) if node == self.node]
+        if pod is None or len(statuses) < len(DATABASES) or not all(map(health.is_joining, statuses)):
+            return
+        is_stable = not any(health.leader_problems(view, database) for database in DATABASES)
+        if is_stable and pod.address not in health.all_member_hosts(view):  # No leader is adding these servers.
+            executor.delete_pod(pod.name)
+
     def pending(self, view: ClusterView) -> str | None:
         pod = view.central_pod(self.node)
         return f"pod {pod.name} is still Ready" if pod is not None and pod.ready and not pod.terminating else None

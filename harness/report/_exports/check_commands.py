@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, _northd_lock, nb_leader, run_record
 from harness.cluster._backups.copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_release_known_to_be_affected
+from harness.cluster.client_ports.script import PROBE_SCRIPT
 from harness.cluster.health import majority
 from harness.procedures.safety_rules import LEADERS_LISTED, SafetyRule
 from harness.procedures.steps import command_lines as lines
@@ -163,6 +164,17 @@ def are_pods_gone(view: ClusterView, nodes: Sequence[str]) -> str:
 def are_files_intact(view: ClusterView, pod: str) -> str:
     """Return a test that both database files in ``pod`` pass ``ovsdb-tool check-cluster``."""
     return lines.in_pod(view, pod, f"sh -c '{as_one_line(_CHECK_FILES)}'")
+
+
+def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: Sequence[str]) -> str:
+    """Return a test that no pod on the nodes ``sources`` finds a client port at one of ``addresses`` blocked.
+
+    The test prints every result. A probe that could not run is printed too, but does not fail the test.
+    """
+    script = f"sh -c '{as_one_line(PROBE_SCRIPT)}' sh {' '.join(map(word, addresses))}"
+    probe = f'{lines.in_pod(view, _EACH_POD, script)} || echo "from $p: not checked"'
+    results = _in_pods_on(view, sources, probe)
+    return f'results=$({results}); echo "${{results:-no pod found: not checked}}"; ! echo "$results" | grep -q blocked:'
 
 
 def _read_node_ips(view: ClusterView) -> str:

@@ -5,7 +5,7 @@ The checks name the nodes that the plan expects at that point, and query the clu
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
 from harness.cluster._transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
@@ -49,12 +49,12 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> t
             problem = f"NODE_IPS is not {step.value} -> stop the tool that sets it, then create a new plan"
             test = checks.has_node_ips(view, step.value)
             unchanged = _test(rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem)
-            return (*commands, unchanged, *_build_final_label_check(step, view))
+            return (*commands, unchanged, *_build_final_checks(step, view))
     return (*_build_preconditions(step, view), *commands)
 
 
-def _build_final_label_check(step: steps.ConfirmAddresses, view: ClusterView) -> Iterator[str]:
-    """Yield a check that exactly the members have the label, if ``step`` verifies the plan's final state."""
+def _build_final_checks(step: steps.ConfirmAddresses, view: ClusterView) -> Iterator[str]:
+    """Yield the checks of the members' labels and client ports, if ``step`` verifies the plan's final state."""
     # A missing label must not delay a kick, which restores the fault tolerance.
     if not isinstance(step, steps.ConfirmEnd):
         return
@@ -64,6 +64,7 @@ def _build_final_label_check(step: steps.ConfirmAddresses, view: ClusterView) ->
     allowed = None if is_reserved(view.label[0]) else members
     problem = f"a member lacks the {CENTRAL} label, or another node has it -> fix the labels"
     yield _test(rules.NODE_LABELED, checks.are_labeled(view, members, allowed), "check the node labels", problem)
+    yield from check_client_ports(view, [node.address for node in view.nodes if node.address not in step.addresses])
 
 
 def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
@@ -192,6 +193,22 @@ def _check_remaining_files(view: ClusterView, old_address: str) -> Iterator[str]
         yield from (_check_files(rules.REMAINING_FILES, view, pod) for pod in serving if pod.address != old_address)
 
 
+def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
+    """Yield a check that clients can connect to the running members, except those at ``old_addresses``."""
+    serving = _find_serving_pods(view)
+    remaining = [pod for pod in serving if pod.address not in old_addresses]
+    if not remaining or len(serving) < 2:
+        return
+    sources = remaining if len(remaining) > 1 else serving  # Only another member's pod can test a firewall.
+    test = checks.are_client_ports_open(view, [pod.node or "" for pod in sources], [p.address or "" for p in remaining])
+    members = ", ".join(f"{pod.node} is {pod.address}" for pod in remaining)
+    problem = (
+        f"clients cannot connect to a member, so writes stop whenever it is elected ({members}) -> allow the TCP "
+        "ports that are reported as blocked in the firewall of that node, then run this command again"
+    )
+    yield _test(rules.CLIENT_PORTS, test, "check that clients can connect to the members", problem)
+
+
 def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
     """Return a command that moves the leader of ``database`` off ``nodes``, or "" if that could cost quorum."""
     serving = _find_serving_pods(view)
@@ -250,7 +267,9 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
         candidates += rollout_order.tied_pods(view, candidates[0])
     # The old node's pod is not meant to return, even if NODE_IPS still lists it.
     candidates = [pod for pod in candidates if pod.address != step.leaver]
+    old_addresses = [step.leaver, *(node.address for node in view.nodes if node.name == step.last)]
     preparations = [
+        *(() if step.newcomer else check_client_ports(view, old_addresses)),
         *_check_pods_can_return(view, candidates, filter(None, (step.last,))),
         *(_check_remaining_files(view, step.leaver) if step.leaver else ()),
         *_mark_next_pod(step, view, stopping),
@@ -344,6 +363,8 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
         return
     is_first_kick = step.database is Database.NB and step.address in health.member_hosts(view, Database.SB)
     if is_first_kick:
+        if any(pod.address == step.address for pod in _find_serving_pods(view)):
+            yield from check_client_ports(view, [step.address])
         yield from _check_remaining_files(view, step.address)
     if step.database is Database.NB:
         yield from _move_leaders(view, ())

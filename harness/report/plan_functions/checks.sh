@@ -9,7 +9,7 @@ look() (
   # shellcheck disable=SC2086 # Split the list into node names.
   labelled $nodes && until_so 9 'healthy database files' damaged "$@" &&
     in_order "$@" && check_strategy &&
-    until_so 9 'the file check' damaged_members "$@"
+    check_client_ports "$@" && until_so 9 'the file check' damaged_members "$@"
 )
 
 # check_strategy: the rollout must replace exactly one pod at a time.
@@ -36,7 +36,8 @@ confirm() (
   done
 )
 
-# confirm_end IPS NODE...: also verify OVN_DB_IPS, replicas, labels and health.
+# confirm_end IPS NODE...: also verify OVN_DB_IPS, replicas, labels, health and
+# the client ports.
 confirm_end() (
   sleep 10
   confirm "$1" || exit
@@ -52,7 +53,7 @@ confirm_end() (
   shift
   [ "$(central '{.spec.replicas}')" -eq $# ] ||
     fail "the replica count of ovn-central is not $#"
-  labelled "$@" && in_order
+  labelled "$@" && in_order && check_client_ports
 )
 
 # confirm_deferred DAEMONSETS COUNT IPS NODE...: like confirm_end, but these

@@ -22,7 +22,10 @@ kick() (
   [ -z "$(entry_of "$other" "$2")" ] || asked=trouble then=half
   server=$(entry_of "$1" "$2") || fail "$server"
   if [ -n "$server" ]; then
-    [ "$asked" = half ] || check_remaining_files "$2" || exit
+    if [ "$asked" != half ]; then
+      ! member_states nb | grep -qFx "$2 live" || check_client_ports || exit
+      check_remaining_files "$2" || exit
+    fi
     until_so 90 "$1" trouble_of "$1" "$2" || exit
     if [ "$1" = nb ]; then
       # After this kick, no ovn-northd could reach an sb leader on the old node.

@@ -96,7 +96,8 @@ roll_next() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    settle && in_order && prepare_victim "$2" && advance_rollout "$1" || exit
+    settle && in_order && check_client_ports || exit
+    prepare_victim "$2" && advance_rollout "$1" || exit
   fi
   hold && await_new_pod && in_order
 )
@@ -119,7 +120,8 @@ roll_last() (
   trap 'exit 1' HUP INT TERM
   one_at_a_time "$1" && todo=$(unreplaced "$1") || exit
   if [ -n "$todo" ]; then
-    settle && in_order && check_remaining_files "$2" || exit
+    settle && in_order && check_client_ports || exit
+    check_remaining_files "$2" || exit
     node=$(pods | awk -F'|' -v ip="$2" '$3 == ip { print $2; exit }')
     list_leaders
     [ -z "$node" ] || move_leaders "$node"

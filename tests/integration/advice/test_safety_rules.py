@@ -104,11 +104,12 @@ def apply_whole_plan(task: Task, disturbance: Disturbance, monkeypatch: pytest.M
             if progress.kind == "started" and progress.number == task.numbers.start:
                 checks.append(disturbance.disturb(task.lab))
 
-    if disturbance.rule is rules.WRITES_KEPT:  # The probe's threads need real time, so the lab's client writes instead.
+    # The probe's threads need real time, so the lab's client writes instead.
+    if disturbance.rule in (rules.WRITES_KEPT, rules.WRITE_ARRIVES):
         with closing(FileJournal(task.directory / "journal")) as journal:
             control = RunControl(task.plan, StopConditions(), print)
             outcome = execution.run(RunTarget(task.lab, "sim", ""), task.plan, journal, Disturber(), Pace(), control)
-        assert outcome.end.lost
+        assert outcome.end.lost if disturbance.rule is rules.WRITES_KEPT else outcome.end.violations
         return outcome.exit_code == 0, checks[0]
     operators = Operators(task.lab, task.directory, monkeypatch)
     operators.runs_status_script = disturbance.rule is rules.SAME_FILE

@@ -19,7 +19,9 @@ from typing import Any
 
 from harness.addons.pasted.collect import script
 from harness.cluster import DATABASES
+from harness.cluster.client_ports.probes import PortState
 from harness.executor import LabExecutor
+from harness.procedures.steps.client_ports import probe_members
 from tests.support.collect.kube_objects import list_objects_with_secrets
 from tests.support.paths import ROOT
 
@@ -45,6 +47,13 @@ exit 1
 case $3 in /var/log/ovn/*) set -- "$1" "$2" "$POD/${3##*/}" ;; esac
 PATH=${PATH#*:} exec tail "$@"
 """,
+    # The real program would connect to the lab's displayed addresses, which belong to other machines.
+    "ovsdb-client": """#!/bin/sh
+for remote; do :; done
+grep -qF "${remote#*:}" "$POD/blocked" || exit 0
+exit 142
+""",
+    "sleep": "#!/bin/sh\n",
     "ovsdb-server": '#!/bin/sh\nexec cat "$POD/release"\n',
 }
 
@@ -99,6 +108,7 @@ def create_fake_kubectl(lab: LabExecutor, path: Path) -> FakeKubectl:
         for name, text in programs.items():
             (directory / name).write_text(text)
             (directory / name).chmod(0o755)
+    probes = probe_members(lab, view)
     for pod in view.pods_of("ovn-central"):
         if pod.node is None:
             continue
@@ -108,6 +118,9 @@ def create_fake_kubectl(lab: LabExecutor, path: Path) -> FakeKubectl:
             reply = lab.status_text(database, pod.node)
             (pod_dir / f"ovn{database.value}.txt").write_text(reply.text if reply.code == 0 else "")
             (pod_dir / f"ovn{database.value}.storage").write_text("status: ok\n")
+        (pod_dir / "address").write_text(pod.address or "")
+        blocked = [probe for probe in probes if probe.source == pod.address and probe.state is PortState.BLOCKED]
+        (pod_dir / "blocked").write_text("".join(f"[{probe.target}]:{probe.port}\n" for probe in blocked))
         names = lab.files(pod.node).names or ()
         lines = [f"-rw-r----- 1 root root {1000 + n} Nov 24 08:1{n % 10} {name}" for n, name in enumerate(names)]
         (pod_dir / "files").write_text("\n".join(["total 0", *lines, ""]))
@@ -142,5 +155,5 @@ export POD="$at/$2"
 [ -p "$POD/hangs" ] && exec cat "$POD/hangs"
 while [ "$1" != -- ]; do shift; done
 shift
-PATH=$at/inside:$PATH exec "$@"
+POD_IP=$(cat "$POD/address") PATH=$at/inside:$PATH exec "$@"
 """

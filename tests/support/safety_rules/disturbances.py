@@ -13,6 +13,7 @@ from harness.cluster import CENTRAL, DATABASES, Database, Versions, rollout_orde
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
+from harness.executors.base_runtime import CLIENT
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
 from harness.procedures.plan import Plan
@@ -216,6 +217,31 @@ def _damage_remaining_member(lab: Lab) -> HarmCheck:
     assert lab.inject(Fault(FaultKind.SB_DAMAGED, (A,)))
     has_kicked, has_stopped = _watch_members(lab), _watch_pods(lab, C)
     return lambda: has_kicked() or has_stopped()
+
+
+def _block_client_ports(node: str) -> Callable[[Lab], HarmCheck]:
+    def disturb(lab: Lab) -> HarmCheck:
+        assert lab.inject(Fault(FaultKind.CLIENT_CUT, (node,)))
+        has_kicked, has_stopped = _watch_members(lab), _watch_pods(lab, A, B, C)
+        return lambda: has_kicked() or has_stopped()
+
+    return disturb
+
+
+def _block_client_ports_at_start(lab: Lab) -> HarmCheck:
+    assert lab.inject(Fault(FaultKind.CLIENT_CUT, (B,)))
+    return _watch_deployment(lab)
+
+
+def _block_client_ports_at_end(lab: Lab) -> HarmCheck:
+    assert lab.inject(Fault(FaultKind.CLIENT_CUT, (D,)))
+    return lambda: lab.machines.is_isolated(lab.machines.require_machine(D))
+
+
+def _isolate_clients(lab: Lab) -> HarmCheck:
+    """Block only the clients outside the members' nodes, which no check between the members can notice."""
+    assert lab.machines.cut([(machine.name, CLIENT) for machine in lab.machines], NB.client_port)
+    return lambda: all(map(lab.machines.is_isolated, lab.machines))
 
 
 def _replace_files_with_other_cluster(lab: Lab) -> HarmCheck:
@@ -455,6 +481,11 @@ DISTURBANCES = (
     Disturbance(rules.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
     Disturbance(rules.REMAINING_FILES, "last-pod", disturb=_damage_remaining_member, occurrence=2, **_ROLL),
     Disturbance(rules.REMAINING_FILES, "kick", REPLACE, steps.Remove, _damage_remaining_member),
+    Disturbance(rules.CLIENT_PORTS, "start", REMOVE, steps.AwaitInOrder, _block_client_ports_at_start, length=5),
+    Disturbance(rules.CLIENT_PORTS, "roll", disturb=_block_client_ports(B), **_ROLL),
+    Disturbance(rules.CLIENT_PORTS, "last-pod", disturb=_block_client_ports(B), occurrence=2, **_ROLL),
+    Disturbance(rules.CLIENT_PORTS, "kick", REPLACE, steps.Remove, _block_client_ports(D)),
+    Disturbance(rules.CLIENT_PORTS, "end", disturb=_block_client_ports_at_end, **_END),
     Disturbance(rules.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
     Disturbance(rules.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
     Disturbance(rules.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
@@ -522,4 +553,5 @@ DISTURBANCES = (
     ),
     Disturbance(rules.END_HEALTHY, "partition", disturb=_partition_follower_at_end, **_END),
     Disturbance(rules.WRITES_KEPT, "empty-cluster", disturb=_lose_all_rows, **_END),
+    Disturbance(rules.WRITE_ARRIVES, "isolated-clients", disturb=_isolate_clients, **_END),
 )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,7 @@ from harness.errors import OvnswapError
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route
+from harness.procedures.steps.client_ports import probe_members
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
 from harness.runner import Runner
@@ -135,6 +137,7 @@ def run_guide(task: Task) -> bool:
         return ""
 
     walkthrough = guide._Walkthrough(PlanRequest.from_plan(task.plan), None, lambda: (lab.view(), lab.files))
+    walkthrough.probe_ports = partial(probe_members, lab)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(guide, "print_message", shown.append)
         patch.setattr("click.prompt", answer)

@@ -40,6 +40,8 @@ from harness.cluster._backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL
 from harness.cluster._backups.row_difference import TRANSACTION_COMMENT
 from harness.cluster._ports.router_ports import SELECT_ROUTER_PORTS
 from harness.cluster._ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
+from harness.cluster.addresses import host_of
+from harness.cluster.client_ports.probes import TIMED_OUT
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
 
@@ -140,14 +142,16 @@ class OvnTools:
         return 0
 
     async def _run_ovsdb_client(self, call: ProgramCall) -> int:
-        """Run ``backup`` or ``restore SOCKET SCHEMA``, or ``transact SOCKET JSON`` for the write probe.
+        """Run ``backup`` or ``restore SOCKET SCHEMA``, ``list-dbs ADDRESS``, or the write probe's ``transact``.
 
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
         The simulated ovn-northd copies that row to sb.
         """
-        options, args = split_options(call.words)
+        options, args = split_options(call.words, valued="pcC")
         if args[:1] == ["wait"] and args[3:] == ["removed"]:
             return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
+        if args[:1] == ["list-dbs"] and len(args) == 2:
+            return await self._list_databases(call, args[1], float(options.get("timeout") or _MAX_WAIT))
         if _is_switch_query(args) and self._machine.server(Database.NB) is not None:
             return call.write_lines(['[{"rows":[]}]'])
         schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
@@ -197,6 +201,19 @@ class OvnTools:
         elif args[0] == "transact":
             call.write("[{}]\n")
         return 0
+
+    async def _list_databases(self, call: ProgramCall, remote: str, timeout: float) -> int:
+        """Connect to a member's client port. The lab does not simulate TLS, so ``ssl:`` is the same as ``tcp:``."""
+        database = next((db for db in DATABASES if remote.endswith(f":{db.client_port}")), None)
+        if database is None or not remote.startswith(("tcp:", "ssl:")):
+            raise Unknown(f"ovsdb-client list-dbs {remote}: the lab supports only the client ports of nb and sb")
+        error = self._cluster.connect_as_client(database, self._machine.name, host_of(remote))
+        if error == TIMED_OUT:
+            await self._sleep(timeout)
+            return TIMEOUT_EXIT_CODE
+        if error:
+            return call.fail(f'failed to connect to "{remote}" ({error})')
+        return call.write_lines([database.schema, "_Server"])
 
     async def _wait_for_entry(
         self, call: ProgramCall, server: Process, operation: dict[str, Any], timeout: float

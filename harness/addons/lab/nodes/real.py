@@ -28,6 +28,7 @@ PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "ovsdb-client"
 FORWARDED_VARIABLES = ("OVN_NB_DB", "OVN_SB_DB")
 """The environment variables that are passed from the container to these programs."""
 
+_REMOTE_PATTERN = re.compile(r"\b(?:tcp|ssl):")
 _PATH_ARGUMENT_PATTERN = re.compile(r"(^-\w(?=/)|[=:,]|^)([^\s=:,]+)")
 
 
@@ -166,6 +167,8 @@ def _start_program(
 
     # The real socket's name contains the process ID. The lab's does not, so the daemon's name alone cannot find it.
     words = [f"{RUN_DIRECTORY}/{host.northd_control.name}" if word == "ovn-northd" else word for word in call.words]
+    # The addresses that the lab displays may belong to other machines, so a program must never connect to them.
+    words = [host.network.to_real_addresses(word) if _REMOTE_PATTERN.search(word) else word for word in words]
     argv = [call.name, *(_PATH_ARGUMENT_PATTERN.sub(translate, word) for word in words)]
     variables = {
         name: _PATH_ARGUMENT_PATTERN.sub(translate, value)

@@ -197,6 +197,33 @@ echo "$ $1"
 [ "$code" = 0 ] || echo "${error:-ovsdb-tool: failed with status $code}" | sed "s/syntax \".*\": //" | cut -c 1-300
 '
 
+# This script connects to the client ports of each address in its arguments, with the TLS settings of the servers. A port
+# counts as blocked only if the same command works at the pod's own address.
+probe='
+scheme=tcp; tls=;
+if [ "${ENABLE_SSL:-false}" != false ]; then
+  scheme=ssl; tls="-p /var/run/tls/key -c /var/run/tls/cert -C /var/run/tls/cacert";
+fi;
+connect() {
+  for seconds in 2 8; do
+    error=$(ovsdb-client --timeout=$seconds $tls list-dbs "$scheme:[$1]:$port" 2>&1 >/dev/null) && return;
+    [ $? = 142 ] && error="timed out" || sleep 1;
+  done 2>/dev/null;
+  false;
+};
+for ip in "$@"; do
+  for port in ${NB_PORT:-6641} ${SB_PORT:-6642}; do
+    [ "$ip" != "$POD_IP" ] || continue;
+    state=open;
+    if ! connect "$ip"; then
+      cause=$(echo "$error" | tail -n 1 | cut -c -200);
+      connect "$POD_IP" && state="blocked: $cause" || state="not checked: $cause";
+    fi;
+    echo "from $POD_IP to $ip port $port: $state";
+  done;
+done
+'
+
 # logs POD CONTAINER [--previous]: print the end of a log. The prefix keeps its lines from being read as commands.
 logs() {
   typed="kubectl -n $namespace logs $1 -c $2 --tail=40${3:+ $3}"
@@ -403,14 +430,25 @@ collect() { # Print the body of the cluster file.
     -n "$namespace" pod -l "app in (${apps%,})")
   printf '%s\n' "$pods"
 
+  responding= addresses=
   for pod in $(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep '"phase":"Running"' |
     sed 's/.*},"name":"\([^"]*\)","namespace".*"nodeName":"\([^"]*\)".*/\2 \1/' | sort | cut -d ' ' -f 2); do
     lead="kubectl -n $namespace exec $pod -c ovn-central --"
     ask "$lead sh" within "$patience" -n "$namespace" exec "$pod" -c ovn-central -- sh -c "$inside" sh "$lead" || continue
+    responding="$responding $pod"
+    addresses="$addresses $(printf '%s\n' "$pods" | grep -F "\"name\":\"$pod\"" | sed -n 's/.*"podIP":"\([^"]*\)".*/\1/p')"
     for name in nb sb; do
       typed="$lead ovsdb-tool check-cluster /etc/ovn/ovn${name}_db.db"
       ask "$typed" within 300 -n "$namespace" exec "$pod" -c ovn-central -- sh -c "$verify" sh "$typed" "$name"
     done
+  done
+
+  # ovnswap reports a result that is missing here, so a failed exec needs no line in the file.
+  for pod in $responding; do
+    echo "$ kubectl -n $namespace exec $pod -c ovn-central -- ovsdb-client list-dbs MEMBERS"
+    # shellcheck disable=SC2086 # Word splitting is intended.
+    within 300 -n "$namespace" exec "$pod" -c ovn-central -- sh -c "$probe" sh $addresses 2>/dev/null ||
+      say "failed to check the client ports from $pod"
   done
 
   failing=$(printf '%s\n' "$pods" | grep '"app":"ovn-central"' | grep '"ready":false')

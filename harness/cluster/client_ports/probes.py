@@ -1,0 +1,54 @@
+"""The results of connection attempts between the members' pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import Enum
+from typing import NamedTuple
+
+TIMED_OUT = "timed out"
+"""The error of a connection whose packets are dropped."""
+
+REFUSED = "Connection refused"
+"""The error of a connection to a port on which no server listens."""
+
+
+class PortState(Enum):
+    """The result of a probe. The values appear in cluster files."""
+
+    OPEN = "open"
+    BLOCKED = "blocked"
+    UNKNOWN = "not checked"
+
+
+class PortProbe(NamedTuple):
+    """One attempt to connect from the pod at the address ``source`` to ``port`` at the address ``target``.
+
+    ``port`` is 0 if the attempts for both ports could not be made.
+    """
+
+    source: str
+    target: str
+    port: int
+    state: PortState
+    error: str = ""
+
+
+def add_missing_probes(probes: Iterable[PortProbe], errors: Mapping[str, str]) -> tuple[PortProbe, ...]:
+    """Return the ``probes`` between the addresses in ``errors``, and an unknown result for each incomplete pair.
+
+    ``errors`` maps each address to the reason why results from its pod may be missing.
+    """
+    by_pair: dict[tuple[str, str], list[PortProbe]] = {}
+    for probe in probes:
+        by_pair.setdefault((probe.source, probe.target), []).append(probe)
+    complete = []
+    for source, error in errors.items():
+        for target in errors:
+            if target == source:
+                continue
+            results = by_pair.get((source, target), [])
+            complete += results
+            if len(results) < 2:  # A member has one port for each database.
+                complete.append(PortProbe(source, target, 0, PortState.UNKNOWN, error))
+    return tuple(complete)

@@ -1,0 +1,57 @@
+"""The shell script that probes the client ports from an ovn-central pod, and the parser of its output.
+
+Every route runs this script. ``collect.sh`` has a copy, because it must also work as a single file.
+"""
+
+from __future__ import annotations
+
+import re
+
+from harness.cluster.addresses import is_ip
+from harness.cluster.client_ports.probes import PortProbe, PortState
+
+ATTEMPT_TIMEOUTS = (2, 8)
+"""The timeout of each attempt, in seconds. The second one allows for a server that is busy with a large database."""
+
+MAX_SECONDS_PER_MEMBER = 4 * (sum(ATTEMPT_TIMEOUTS) + len(ATTEMPT_TIMEOUTS))
+"""The longest time that the script needs for one address: two ports, each also tried at the pod's own address."""
+
+PROBE_SCRIPT = f"""scheme=tcp; tls=;
+if [ "${{ENABLE_SSL:-false}}" != false ]; then
+  scheme=ssl; tls="-p /var/run/tls/key -c /var/run/tls/cert -C /var/run/tls/cacert";
+fi;
+connect() {{
+  for seconds in {" ".join(map(str, ATTEMPT_TIMEOUTS))}; do
+    error=$(ovsdb-client --timeout=$seconds $tls list-dbs "$scheme:[$1]:$port" 2>&1 >/dev/null) && return;
+    [ $? = 142 ] && error="timed out" || sleep 1;
+  done 2>/dev/null;
+  false;
+}};
+for ip in "$@"; do
+  for port in ${{NB_PORT:-6641}} ${{SB_PORT:-6642}}; do
+    [ "$ip" != "$POD_IP" ] || continue;
+    state=open;
+    if ! connect "$ip"; then
+      cause=$(echo "$error" | tail -n 1 | cut -c -200);
+      connect "$POD_IP" && state="blocked: $cause" || state="not checked: $cause";
+    fi;
+    echo "from $POD_IP to $ip port $port: $state";
+  done;
+done
+"""
+"""A script that connects to both client ports of each address in its arguments, and prints one line for each port.
+
+It uses the same variables and TLS files as Kube-OVN's start-db.sh. A port counts as blocked only if the same command
+works at the pod's own address. A missing program or certificate is therefore not mistaken for a firewall.
+"""
+
+_STATES = "|".join(state.value for state in PortState)
+_RESULT_PATTERN = re.compile(rf"from (\S+) to (\S+) port ([0-9]{{1,5}}): ({_STATES})(?:: ?(.*))?")
+
+
+def parse_probe(line: str) -> PortProbe | None:
+    """Parse one line of the output of :data:`PROBE_SCRIPT`. Return None for any other line."""
+    match = _RESULT_PATTERN.fullmatch(line.strip())
+    if match is None or not (is_ip(match[1]) and is_ip(match[2])):
+        return None
+    return PortProbe(match[1], match[2], int(match[3]), PortState(match[4]), match[5] or "")

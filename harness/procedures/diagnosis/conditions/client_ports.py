@@ -1,0 +1,34 @@
+"""Conditions for members to which clients cannot connect, although Raft is healthy."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import ClusterView
+from harness.cluster.client_ports import problems
+from harness.cluster.preflight import Check
+from harness.procedures.advice_tags import Advice
+from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.util.tagged_text import tag
+
+
+@condition("client-port-blocked")
+def detect_blocked_port(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report each member whose client ports are blocked. The finding does not block the removal of that member."""
+    for problem in problems.find_port_problems(view, view.port_probes):
+        evidence = tuple(
+            f"from {view.name_at(probe.source)} to {probe.target} port {probe.port}: {probe.error}"
+            for probe in problem.probes
+        )
+        todo = f"{problem.todo}, then {'run collect.sh' if view.from_input else 'check the status'} again"
+        yield Observation(
+            problem.seen, problem.why, tag(todo, Advice.OPEN_PORTS), evidence=evidence, hosts=(problem.host,)
+        )
+
+
+@condition("client-ports-not-checked", blocks_plans=False)
+def detect_unchecked_ports(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if a connection attempt could not be made."""
+    if seen := problems.describe_unchecked_ports(view, view.port_probes):
+        why = "if a firewall blocks these ports, writes stop whenever that member is elected"
+        yield Observation(seen, why, problems.MANUAL_CHECK)

@@ -1,0 +1,148 @@
+"""Tests of the check of the client ports with real servers, the real ovsdb-client and a real firewall."""
+
+import json
+import shutil
+import subprocess
+from contextlib import closing
+
+import pytest
+
+from harness import ClusterSpec, create_cluster
+from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
+from harness.cluster import DATABASES, health
+from harness.cluster.client_ports.probes import PortState
+from harness.cluster.client_ports.script import PROBE_SCRIPT, parse_probe
+from harness.cluster.faults import Fault, FaultKind
+from harness.errors import ExitCode
+from harness.executor import Capability
+from harness.invariants import liveness
+from harness.runner import final_write
+from tests.support.cli import error_message, ovnswap
+from tests.support.messages import mentions
+from tests.support.operations.step_hooks import call_before_steps
+
+pytestmark = pytest.mark.usefixtures("real_ovsdb")
+OWN, PEER = "127.0.0.2", "127.0.0.3"
+OPEN, BLOCKED, UNKNOWN = PortState.OPEN, PortState.BLOCKED, PortState.UNKNOWN
+ISOLATE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child")
+
+# This runs in its own namespaces, so its firewall, its /run and its servers end with it.
+SERVE = f"""set -e
+ip link set lo up
+mount -t tmpfs none /run
+mkdir /run/tls
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ovn -keyout /run/tls/key -out /run/tls/cert 2>/dev/null
+cp /run/tls/cert /run/tls/cacert
+scheme=ptcp tls=
+[ "$ENABLE_SSL" = false ] || scheme=pssl tls='-p /run/tls/key -c /run/tls/cert -C /run/tls/cacert'
+echo '{{"name": "Test", "tables": {{}}}}' >/run/schema
+for ip in {OWN} {PEER}; do
+  ovsdb-tool create /run/$ip.db /run/schema
+  remotes="--remote=$scheme:6641:$ip --remote=$scheme:6642:$ip"
+  ovsdb-server --detach --no-chdir --unixctl=/run/$ip.ctl $remotes $tls /run/$ip.db
+done >/dev/null 2>&1
+eval "$1"
+sh -c "$2" sh {OWN} {PEER}
+iptables -L INPUT -v -x -n
+"""
+TO_SB = f"iptables -A INPUT -d {PEER} -p tcp --dport 6642"
+REJECT_ONCE = f"{TO_SB} --syn -m statistic --mode nth --every 1000 --packet 0 -j REJECT --reject-with tcp-reset"
+
+
+def can_isolate():
+    has_tools = all(map(shutil.which, ("unshare", "ip", "iptables", "openssl")))
+    return has_tools and subprocess.run([*ISOLATE, "true"], capture_output=True, check=False).returncode == 0
+
+
+needs_namespaces = pytest.mark.skipif(not can_isolate(), reason="needs root, iptables, iproute2 and openssl")
+
+
+def probe_peer(setup, *, uses_tls):
+    """Return the states of the peer's two ports, and the number of packets that the firewall has matched."""
+    command = ["env", f"ENABLE_SSL={str(uses_tls).lower()}", f"POD_IP={OWN}", *ISOLATE, "sh", "-c", SERVE, "sh"]
+    lines = subprocess.check_output([*command, setup, PROBE_SCRIPT], text=True).splitlines()
+    probes = [probe for probe in map(parse_probe, lines) if probe is not None]
+    assert [(probe.target, probe.port) for probe in probes] == [(PEER, 6641), (PEER, 6642)]
+    return [probe.state for probe in probes], sum(int(line.split()[0]) for line in lines if "dpt:" in line)
+
+
+@needs_namespaces
+@pytest.mark.unsampled
+@pytest.mark.parametrize("uses_tls", [False, True], ids=["tcp", "tls"])
+@pytest.mark.parametrize(
+    ("firewall", "sb_state"),
+    [
+        pytest.param(f"{TO_SB} -j ACCEPT", OPEN, id="accepted"),
+        pytest.param(f"{TO_SB} -j DROP", BLOCKED, id="dropped"),
+        pytest.param(f"{TO_SB} -j REJECT", BLOCKED, id="rejected"),
+        pytest.param(REJECT_ONCE, OPEN, id="second-attempt"),
+    ],
+)
+def test_probe_reports_only_port_that_firewall_blocks(firewall, sb_state, uses_tls):
+    states, matched_packets = probe_peer(firewall, uses_tls=uses_tls)
+    assert states == [OPEN, sb_state]
+    assert matched_packets
+
+
+@needs_namespaces
+@pytest.mark.parametrize("setup", ["rm /run/tls/key", "mount --bind /dev/null $(command -v ovsdb-client)"])
+def test_probe_does_not_blame_firewall_if_pod_cannot_connect_at_all(setup):
+    assert probe_peer(setup, uses_tls=True)[0] == [UNKNOWN, UNKNOWN]
+
+
+@pytest.mark.timeout(900)
+def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_path):
+    spec = ClusterSpec(members=3, spares=1, time_scale=0.4)
+    *members, new = spec.node_names()
+    with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
+        if Capability.PARTITIONS not in lab.capabilities:
+            pytest.skip("needs network namespaces")
+        api.write_kubeconfig(tmp_path / "config")
+        env = {"OVNSWAP_BACKEND": "kube", "OVNSWAP_ALLOW_CLUSTER": api.cluster_uid(), "XDG_STATE_HOME": str(tmp_path)}
+
+        def run(*words):
+            return ovnswap(*words, "--kubeconfig", str(tmp_path / "config"), "--context", KUBECONFIG_NAME, env=env)
+
+        def write_row():
+            client = lab.client()
+            client.start()
+            lab.wait(lambda: all(map(client.history().acknowledged, DATABASES)), 300, "a row in nb and sb")
+            client.stop()
+
+        write_row()
+        assert lab.inject(Fault(FaultKind.CLIENT_CUT, (new,)))
+        result = run("apply", "replace", members[1], "--with", new, "--yes")
+        assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
+        assert mentions(error_message(result), new, 6641, 6642, "firewall")
+        assert {spec.address(name) for name in members} <= health.all_member_hosts(lab.view())
+        write_row()
+
+        assert lab.inject(Fault(FaultKind.HEAL))
+        result = run("resume", "--yes")
+        assert result.exit_code == ExitCode.OK, result.output
+        checks = json.loads(run("verify", "-o", "json").stdout)["checks"]
+        assert {check["id"]: check["verdict"] for check in checks}["CLIENT-PORTS"] == "ok"
+        write_row()
+
+
+@pytest.mark.timeout(900)
+def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
+    """Every ovn-northd is paused before the last step, so Raft and the ports are healthy."""
+    spec = ClusterSpec(members=3, spares=1, time_scale=0.4)
+    with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
+        api.write_kubeconfig(tmp_path / "config")
+        env = {"OVNSWAP_BACKEND": "kube", "OVNSWAP_ALLOW_CLUSTER": api.cluster_uid(), "XDG_STATE_HOME": str(tmp_path)}
+
+        def pause_northd(number, total, _title):
+            for node in spec.node_names() if number == total else ():
+                assert lab.control_northd(node, "pause").ok
+
+        call_before_steps(monkeypatch, pause_northd)
+        monkeypatch.setattr(liveness, "WRITE_RECOVERY_SECONDS", 10.0)
+        monkeypatch.setattr(final_write, "WRITE_RECOVERY_SECONDS", 10.0)
+        options = ("--kubeconfig", str(tmp_path / "config"), "--context", KUBECONFIG_NAME, "--yes", "-o", "json")
+        result = ovnswap("apply", "add", spec.node_names()[-1], *options, env=env)
+    end = json.loads(result.stdout)["end"]
+    assert (result.exit_code, end["inOrder"], end["problems"]) == (ExitCode.FAILED, False, [])
+    (violation,) = end["violations"]
+    assert mentions(violation, "L1", "sb")
