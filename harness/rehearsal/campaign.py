@@ -17,7 +17,8 @@ from itertools import islice, takewhile
 from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster._ovs_restart.counting import SwitchRestarts
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.faults import FaultKind
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.plan import Plan, is_python_procedure
@@ -272,22 +273,41 @@ class RehearsalCases:
         faults = request.faults
         if not (request.has_explicit_faults or request.pairs) and any(p.is_before_command for p in injection_points):
             faults = (*faults, *fault_catalogue.COMMAND_FAULTS)
+        misconfigurations = _select_misconfigurations(request)
+        faults = tuple(fault for fault in faults if fault not in fault_catalogue.MISCONFIGURATIONS)
         singles = single_faults.single_faults(case, injection_points, faults)
-        matrix = len(fault_step_combinations(singles))
-        names = tuple(fault.name for fault in faults)
+        from_start = single_faults.misconfigure_new_node(case, misconfigurations)
+        matrix = len(fault_step_combinations([*from_start, *singles]))
+        names = tuple(fault.name for fault in (*faults, *misconfigurations))
         changing = {point.step: point.title for point in injection_points if point.position is Position.DURING}
         if request.pairs == "all":
-            all_pairs = fault_plans.all_pairs(case, injection_points, request.faults, sources)
+            all_pairs = fault_plans.all_pairs(case, injection_points, faults, sources)
             return cls(all_pairs, len(all_pairs), matrix, len(injection_points), names, changing)
-        selected = (
-            list(fault_plans.covering_fault_pairs(case, injection_points, request.faults)) if request.pairs else singles
-        )
-        cases = fault_plans.order_in_rounds(list(fault_plans.with_schedules(selected, sources)), changing)
+        selected = list(fault_plans.covering_fault_pairs(case, injection_points, faults)) if request.pairs else singles
+        # The misconfigurations come first, because even a short rehearsal must include these common mistakes.
+        cases = [*from_start, *fault_plans.order_in_rounds([*fault_plans.with_schedules(selected, sources)], changing)]
         return cls(cases, len(cases), matrix, len(injection_points), names, changing)
 
     def limit(self, runs: int | None) -> RehearsalCases:
         """Return a copy that is limited to the first ``runs`` cases. None means no limit."""
         return replace(self, cases=islice(self.cases, runs), total=min(runs or self.total, self.total))
+
+
+def _select_misconfigurations(request: RehearsalRequest) -> tuple[NamedFault, ...]:
+    """Return the faults that the new node has from the start. Raise :class:`BadInput` if a named one cannot apply."""
+    is_applicable = request.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE) and not request.pairs
+    named = tuple(fault for fault in request.faults if fault in fault_catalogue.MISCONFIGURATIONS)
+    if named and not is_applicable:
+        raise BadInput(
+            f"the fault {named[0].name} does not apply to this rehearsal",
+            why="it affects the new node of an add or replace, and is not combined with other faults",
+            todo=f"omit it, or inject it on a node of your choice: --at 1:before:{named[0].name}@NODE",
+        )
+    if request.has_explicit_faults or not is_applicable:
+        return named
+    # A backend that cannot drop packets lacks the temporary network faults too.
+    supported = frozenset[FaultKind]().union(*(fault.kinds for fault in request.faults))
+    return tuple(fault for fault in fault_catalogue.MISCONFIGURATIONS if fault.kinds <= supported)
 
 
 def rehearse(

@@ -25,10 +25,12 @@ from harness.cluster.recording import Recording
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import Violation
+from harness.invariants.liveness import Converged, describe_blocked_ports, describe_missing_writes
 from harness.procedures import mutations
 from harness.procedures._custom.pending_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.file_guard import add_file_damage
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal._stall_limit import select_limited_history
@@ -36,7 +38,7 @@ from harness.rehearsal._waiver import StallWaiver
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue as fault_catalogue
 from harness.rehearsal.faults import partial_heal
-from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, OperatorFault
 from harness.rehearsal.faults.context import FaultContext
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import open_lab
@@ -52,6 +54,7 @@ from harness.rehearsal.verdict import (
 from harness.runner import Pace, Progress
 from harness.runner._explain.failure import FailureExplainer
 from harness.runner._explain.trace import RunTrace
+from harness.runner.final_write import await_write
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
@@ -261,17 +264,41 @@ class RehearsalRun:
         try:
             self._attempt()
             self._injector.prepare_for_retry()
+            self._check_misconfigured_cluster()
             if self._may_retry:
                 self._retry()
             self._end_faults_and_settle()
             if self._may_retry:
                 self._retry_refused()
+            self._await_last_write()
         except NoEffect:
             return
         finally:
             self._history = client.stop()
             self._injector.stop_other_actors()
         self._lab.sleep(REPLICATION_DELAY)
+
+    def _check_misconfigured_cluster(self) -> None:
+        """Check the cluster that the first attempt has left, before the operator fixes a misconfigured node.
+
+        The final check cannot find these problems, because the rehearsal ends every fault before it.
+        """
+        hits = [hit for hit in self._case.hits if fault_catalogue.get_fault(hit.trouble) in MISCONFIGURATIONS]
+        if len(hits) != 1 or len(self._case.hits) != 1 or not any(self._injector.effects):
+            return
+        client, problems = self._lab.client(), []
+        if is_done := self._outcomes[-1] == "done":
+            problems += describe_blocked_ports(view := self._lab.view(), probe_members(self._lab, view))
+        # If the misconfigured node was already a leader, the fault alone stops the writes.
+        if is_done or self._case.new_node in self._injector.affected_nodes:
+            await_write(self._lab, client, since=self._lab.now())
+            problems += describe_missing_writes(client.history().without_backoff(), self._oracle.context.disturbed)
+        self._oracle.interim_violations += (Violation(Converged.id, problem) for problem in problems)
+
+    def _await_last_write(self) -> None:
+        """Keep the client running if it is in a write stall, until the stall ends or is long enough to be a failure."""
+        if self._outcomes[-1] == "done" and self._has_leaders():
+            await_write(self._lab, self._lab.client(), since=self._lab.now() - MAX_STALL_SECONDS)
 
     @property
     def _may_retry(self) -> bool:

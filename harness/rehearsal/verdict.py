@@ -147,6 +147,8 @@ class Oracle:
         self.unhealed_nodes: tuple[str, ...] = ()
         self.ends_without_quorum = False
         self.leftovers: tuple[str, ...] = ()
+        self.interim_violations: list[Violation] = []
+        """The problems in the state that an attempt left, which a later attempt or the end of a fault may hide."""
 
     def record_outcome(self, how: str, reason: str, acts: int) -> None:
         """Record how one attempt to run the plan ended.
@@ -185,6 +187,8 @@ class Oracle:
         if unsafe:
             self.leftovers = _format_violations(self.monitor.at_end(end, (Grade.ORDER,)))
             return RunFindings(unsafe=_format_violations(unsafe))
+        if self.interim_violations:
+            return RunFindings(leftovers=_format_violations(self.interim_violations))
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
         # left broken, the other nodes must still become healthy, unless a disk lost data.
         must_finish = (

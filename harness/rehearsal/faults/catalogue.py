@@ -225,7 +225,21 @@ COMMAND_FAULTS = (
 )
 """The faults that are also selected by default if the plan has command steps."""
 
-SELECTABLE_FAULTS = FAULTS | {fault.name: fault for fault in (*_OPTIONAL_FAULTS, *COMMAND_FAULTS)}
+MISCONFIGURATIONS = (
+    NamedFault(
+        "blocked-client-ports",
+        "the node's firewall blocks ports 6641 and 6642 until the operator opens them",
+        ((0.0, _F.CLIENT_CUT),),
+    ),
+    NamedFault(
+        "blocked-raft-ports",
+        "the node's firewall blocks ports 6643 and 6644 until the operator opens them",
+        ((0.0, _F.NB_CUT), (0.0, _F.SB_CUT)),
+    ),
+)
+"""The faults that are also selected by default if the plan has a new node. That node has them from the start."""
+
+SELECTABLE_FAULTS = FAULTS | {fault.name: fault for fault in (*_OPTIONAL_FAULTS, *COMMAND_FAULTS, *MISCONFIGURATIONS)}
 """All faults that ``--faults`` and ``--at`` accept."""
 
 

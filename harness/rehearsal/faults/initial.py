@@ -18,7 +18,7 @@ from harness.errors import BadInput
 from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
 from harness.executors._setup_transfers import transfer_for_setup
 from harness.rehearsal._old_files import LEADS, OLD_FILES, add_stopped_member
-from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
+from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, NamedFault
 
 SETTLE_SECONDS = 60.0
 """The simulated seconds that Kubernetes, Raft and the start script need to react to a fault."""
@@ -46,7 +46,7 @@ _RECOVERY_FAULTS = (
 
 INITIAL_FAULTS = {
     **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
-    **{fault.name: fault for fault in _RECOVERY_FAULTS},
+    **{fault.name: fault for fault in (*MISCONFIGURATIONS, *_RECOVERY_FAULTS)},
     OLD_FILES: NamedFault(OLD_FILES, "the spare node is a former member and still has its database files"),
     LEADS: NamedFault(LEADS, "the member leads nb and sb, or the spare node wins its first election in nb"),
 }

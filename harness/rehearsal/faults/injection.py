@@ -250,6 +250,7 @@ class FaultInjector(ExecutorWrapper):
         if self._case.core and self._healed:
             return
         self._healed = True
+        self._context.faults_end_at = min(self._context.faults_end_at, self._lab.now())
         fired = [fault for _, fault, _ in self._lab.fired()]
         if self._case.core and self._broken_nodes:
             # Only nodes whose loss leaves a quorum may stay broken.
@@ -504,6 +505,8 @@ class FaultInjector(ExecutorWrapper):
                 return
         self.affected_nodes.update(dict.fromkeys(targets))
         self._context.forgiven |= {item.address for item in self._lab.view().nodes if item.name in targets}
+        if named_fault in fault_catalogue.MISCONFIGURATIONS:
+            self._context.faults_end_at = math.inf  # No procedure can make a join finish until the ports are open.
         if partial_heal.is_lasting(named_fault.kinds):
             self._broken_nodes.update(dict.fromkeys(targets))
         self._timeline.log_event(self._lab.now(), f"{' and '.join(targets)}: {named_fault.words}", MarkKind.FAULT)

@@ -137,6 +137,11 @@ def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults
     return [replace(case, hits=(planned_fault,)) for planned_fault in list_single_faults(injection_points, faults)]
 
 
+def misconfigure_new_node(case: Case, faults: Sequence[NamedFault]) -> list[Case]:
+    """Return one variant of ``case`` for each of ``faults``, which the new node has before the first step."""
+    return [replace(case, hits=(PlannedFault(1, Position.BEFORE, fault.name, case.new_node),)) for fault in faults]
+
+
 def list_single_faults(injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[PlannedFault]:
     planned = []
     for point in injection_points:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.procedures.steps import RunCommand, Step
 from harness.rehearsal._cell_results import WORST_FIRST, CellResults
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, SELECTABLE_FAULTS, NamedFault
+from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
 from harness.rehearsal.single_run import Verdict
 from harness.report._rehearsal.results import OUTCOME_NAMES, describe_hit, format_seconds
 from harness.report.page._grid import Grid, GridCell, GridRow
@@ -74,7 +74,9 @@ def _build_row(rehearsal: Rehearsal, number: int, step: Step, faults: Sequence[N
         if results is not None:
             cells.append(_build_cell(rehearsal, results))
             ranked.append((results.worst.rank, cells[-1]))
-        elif fault in COMMAND_FAULTS and not isinstance(step, RunCommand):
+        elif (fault in COMMAND_FAULTS and not isinstance(step, RunCommand)) or (
+            fault in MISCONFIGURATIONS and number > 1
+        ):
             cells.append(_NOT_APPLICABLE)
         else:
             cells.append(_NOT_TRIED)
