@@ -92,7 +92,9 @@ class LabApi(kube_api.ApiServerClient):
         match = METHOD.fullmatch(method)
         assert match is not None, method
         verb, noun = match.groups()
-        kind = next(resource for resource in self.objects.resources if resource.kind.lower() == noun.replace("_", ""))
+        kind = next((item for item in self.objects.resources if item.kind.lower() == noun.replace("_", "")), None)
+        if kind is None:  # Older releases of Kubernetes lack SelfSubjectReview.
+            raise kube_api.ApiRequestError(404, "the server could not find the requested resource", sent=False)
         if kind.kind.endswith("Review"):
             user = self._access.authenticate(f"Bearer {self._access.token}")
             return {"status": self._access.review_status(user, kind, args[0].get("spec", {}))}

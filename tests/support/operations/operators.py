@@ -69,6 +69,8 @@ class Operators:
     def __init__(self, lab: SimulatedExecutor, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.lab = lab
         self.rows = GlobalRows()
+        self.emulates_probe = True
+        """Whether ``rows`` responds to the write probe, instead of the simulated servers."""
         self.answer_ports: Callable[[str, bytes], Reply] | None = None
         """The handler of transactions on ports. nb has no switches unless ``pod_ports`` sets it."""
         self.runs_status_script = False
@@ -96,7 +98,7 @@ class Operators:
         """Run an exec command. Status queries bypass the emulated shell, which makes runs several times faster."""
         if command[3:4] == ["ports"] and self.answer_ports is not None:
             reply = self.answer_ports(place.pod, rest[1])
-        elif "transact" in command or "stopwatch/show" in command:
+        elif self.emulates_probe and ("transact" in command or "stopwatch/show" in command):
             reply = self.rows.answer(command)
         elif tuple(command[:2]) == ("ovsdb-client", "query"):
             reply = Reply(1, "simulated servers have no tables")
