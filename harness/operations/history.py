@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster._logs.acceptance import Acceptance
+from harness.cluster._missing_files import find_members_without_file, with_missing_files
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
@@ -78,12 +79,14 @@ def describe_run(record: RunRecord) -> str:
 def inspect_cluster(
     executor: KubernetesExecutor, accepted: tuple[Acceptance, ...] = ()
 ) -> tuple[ClusterView, dict[str, NodeFiles]]:
-    """Return a view of the cluster that includes its recorded backups, and the files on its nodes."""
+    """Return a view of the cluster that includes its recorded backups and missing files, and the files on its nodes."""
     view = executor.view()
     files = connection.inspect_files(executor, view)
-    if any(copies_ahead(view, database, all_copies(view, files)) for database in DATABASES):
-        # A file appears to be ahead of the leader. The files were read later than the view, so refresh the view.
+    without_file = find_members_without_file(view, files)
+    if without_file or any(copies_ahead(view, database, all_copies(view, files)) for database in DATABASES):
+        # The files were read later than the view. The leader may have advanced since, or a member may have left.
         view = executor.view()
+        view = with_missing_files(view, without_file & find_members_without_file(view, files))
     return with_backups(add_evidence(executor, view, accepted=accepted), connection.read_lock(executor)[1]), files
 
 

@@ -16,7 +16,7 @@ from harness.addons.pasted._failed_requests import FailedRequest, find_failed_re
 from harness.addons.pasted._ls_output import SkippedLine, find_unused_entries
 from harness.addons.pasted.client_ports import ProbeLine, find_probe_lines
 from harness.addons.pasted.collect import is_cluster_file
-from harness.addons.pasted.file_checks import FileCheck, find_file_checks, find_harmless_lines
+from harness.addons.pasted.file_checks import FileCheck, find_file_checks, find_harmless_lines, find_unlisted_files
 from harness.addons.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
 from harness.addons.pasted.kube_objects import ParsedObject, as_node, as_pod, check_yaml_size, parse_objects
 from harness.addons.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
@@ -164,7 +164,9 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
             at = next(filter(None, map(leading_timestamp, timestamped_lines[section.line - 1 : section.line])), at)
             if command.program == "date":
                 at = parse_timestamp(section.text.strip().partition("\n")[0]) or at
-            facts.failed_requests += find_failed_requests(section, command) if collected is not None else ()
+            if collected is not None:
+                facts.failed_requests += find_failed_requests(section, command)
+                facts.file_checks += find_unlisted_files(replace(section, at=at), command)
             _read_section(facts, *_read_outage_facts(facts, replace(section, at=at), command))
         if facts.size == before and len(facts.logs) == logged:
             try:

@@ -7,10 +7,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from harness.addons.pasted._origin import without_uncertain_origin
+from harness.addons.pasted.line_facts import parse_directory_listing
 from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import Database, Report
+from harness.cluster._missing_files import NOT_LISTED
 from harness.cluster.file_check import NO_RECORDS_MESSAGE, reports_damage, with_file_damage
 from harness.cluster.symptoms import Symptom, SymptomKind
 
@@ -23,6 +25,8 @@ ovsdb-tool errors in a log are ignored here. They come from the start script, wh
 """
 _LOG_READERS = re.compile(r"\b(?:logs|tail|cat|less|grep|journalctl)\b")
 _HARMLESS = re.compile(r"all logs are empty|truncates log from|has not joined the cluster|exit code 1$|^Defaulted ")
+_COLLECTED_LISTING = " -- ls -lnA /etc/ovn"
+"""The end of the command with which collect.sh lists a pod's database directory."""
 
 
 class FileCheck(NamedTuple):
@@ -69,6 +73,22 @@ def find_file_checks(section: CommandSection, command: ParsedCommand) -> Iterato
         if failures or not re.search(r"[|>]", section.command):
             source, error = failures[0] if failures else (section.source(), "")
             yield FileCheck(source, Database(named[0]), error, False, *place)
+
+
+def find_unlisted_files(section: CommandSection, command: ParsedCommand) -> Iterator[FileCheck]:
+    """Yield a failed check for each database file that a listing in a cluster file lacks.
+
+    collect.sh marks a failed listing, and checks each file afterwards. If only the file's line was lost, that later
+    check takes precedence.
+    """
+    if not (command.pod and section.command.endswith(_COLLECTED_LISTING) and section.text.startswith("total ")):
+        return
+    listing = parse_directory_listing(section, command)
+    if listing is None or listing.skipped:
+        return
+    for database in Database:
+        if database.file not in listing.names:
+            yield FileCheck(listing.source, database, NOT_LISTED, is_damaged=True, pod=command.pod)
 
 
 def find_harmless_lines(section: CommandSection) -> set[int]:

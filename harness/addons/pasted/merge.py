@@ -43,6 +43,7 @@ from harness.addons.pasted.symptoms import resolve_symptoms
 from harness.addons.pasted.transcript import InputLocation
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
 from harness.cluster._file_source import FileSource
+from harness.cluster._missing_files import find_members_without_file, with_missing_files
 from harness.cluster.addresses import host_of, join_list
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
@@ -195,6 +196,7 @@ def merge_facts(
     if not named:
         assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
     checked_nodes = find_checked_nodes(found.file_checks, place)
+    view = _add_missing_files(view, files, checked_nodes)
     return KnownCluster(view, tuple(assumptions), files or None, unread, checked_nodes=checked_nodes)
 
 
@@ -220,6 +222,19 @@ def _merge_files(view: ClusterView, facts: PastedFacts, place: NodeResolver) -> 
     directories = {item.directory for item in facts.files if not item.pod and Database.NB.file in item.names}
     listed_directory = directories.pop() if len(directories) == 1 else ""
     return combine_files(view, listings, facts.node_reports, listed_directory=listed_directory)
+
+
+def _add_missing_files(view: ClusterView, files: Mapping[str, NodeFiles], checked_nodes: frozenset[str]) -> ClusterView:
+    """Return ``view`` with the members' files that are missing from the output of node-files.sh.
+
+    The output must have a checksum and describe the right directory. It has no time, so the checks of the files on
+    ``checked_nodes`` take precedence.
+    """
+    if not view.knows(Fact.DIRECTORY):
+        return view
+    verified = {node: item for node, item in files.items() if item.source is FileSource.VERIFIED}
+    unchecked = {node: item for node, item in verified.items() if node not in checked_nodes}
+    return with_missing_files(view, find_members_without_file(view, unchecked))
 
 
 def _find_unidentified_errors(facts: PastedFacts, place: NodeResolver) -> list[StatusResponse]:

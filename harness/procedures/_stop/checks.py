@@ -28,6 +28,7 @@ from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster._ovs_restart.deferred_lists import read_lists
 from harness.cluster._unqueried import find_unqueried_leader
 from harness.cluster.database_copy import FileInspector
+from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.run_record import RunRecord
 from harness.cluster.symptoms import SymptomKind
@@ -36,6 +37,8 @@ from harness.procedures import diagnosis
 from harness.procedures._stop.deletion_files import EvidenceReader, check_files_before_deletion
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.conditions.symptoms import file_check_failed
+from harness.procedures.remedies import RemedyFinder
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -167,6 +170,10 @@ def _warn_down(node: Node) -> Check:
 def _list_findings(view: ClusterView, files: Files | None) -> list[Check]:
     """Return the findings, without the drift of clients, whose effect depends on the nodes that stop."""
     findings = [finding for finding in diagnosis.findings(view, files) if finding.id != "DRIFT"]
+    # `ovnswap status` does not verify the files of a live cluster, so it cannot give the advice for a damaged one.
+    if any(finding.id == file_check_failed.id for finding in findings):
+        finder = RemedyFinder(view, (files or {}).get)
+        findings = [finder.add_remedy(item) if item.id == file_check_failed.id else item for item in findings]
     drift = plan_checks.check_drift(replace(view, unknown=view.unknown | {Fact.CLIENTS}))
     return findings + [check for check in drift if check.verdict != OK]
 
@@ -302,7 +309,8 @@ def _find_file_obstacle(view: ClusterView, node: Node) -> tuple[str, str] | None
         if report.status.storage is None and not view.knows(Fact.STORAGE):
             return f"the storage status of {database} on {node.name} is unknown", COLLECT_ADVICE
         if (report.status.storage or "ok").strip() != "ok":
-            return f"the {database} file on {node.name} is not intact: {report.status.storage}", "run ovnswap status"
+            todo = f"fix {file_check_failed.id} first" if get_file_damage(report.status) else "run ovnswap status"
+            return f"the {database} file on {node.name} is not intact: {report.status.storage}", todo
     for symptom in view.symptoms:
         is_unverified = symptom.kind is SymptomKind.UNVERIFIED_FILE and symptom.node == node.name
         if is_unverified and (acceptance := Acceptance(FILE_NOT_VERIFIED, node.name)) not in view.accepted:

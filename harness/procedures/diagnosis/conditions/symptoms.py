@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster._missing_files import NOT_LISTED
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
@@ -40,7 +41,7 @@ def _check_file_command(view: ClusterView, database: Database, node: str) -> str
 
 @condition("file-check-failed")
 def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
-    """Report each running server whose file ovsdb-tool has rejected.
+    """Report each running server whose file is missing, or was rejected by ovsdb-tool.
 
     The finding blocks all plans except a repair of that member.
     """
@@ -49,10 +50,15 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
     is_repairable = len({report.node for report in damaged}) == 1
     for report in damaged:
         database, node = report.database, report.node
+        damage = get_file_damage(report.status)
+        if damage == NOT_LISTED:
+            state, evidence = "missing", f"directory listing on {node}: no {database.file}"
+        else:
+            state, evidence = f"damaged: {damage}", f"ovsdb-tool on {node}: {damage}"
         finding = Observation(
-            f"the {database} file on {node} is damaged: {get_file_damage(report.status)}",
+            f"the {database} file on {node} is {state}",
             why,
-            evidence=(f"ovsdb-tool on {node}: {get_file_damage(report.status)}",),
+            evidence=(evidence,),
             hosts=(report_host(view, report),),
             databases=(database.value,),
             forbids_all=True,
