@@ -9,9 +9,8 @@ from collections.abc import Collection
 
 from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import host_of
-from harness.cluster.exec_errors import is_kubelet_stopped
 from harness.cluster.problem_tags import NoLeader
-from harness.cluster.view import DATABASES, ClusterView, Database, Fact, MemberStatus, Report, ServerEntry
+from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Report, ServerEntry
 from harness.util.tagged_text import tag
 
 _NO_POD = "the node is NotReady or deleted, and has no running pod in which to query its servers"
@@ -31,6 +30,11 @@ def find_unqueried_voters(view: ClusterView, database: Database) -> frozenset[st
             if host not in responding and _is_in_contact(status, entry) and _is_out_of_reach(view, database, host):
                 hosts.add(host)
     return frozenset(hosts)
+
+
+def is_unqueried_voter(view: ClusterView, report: Report) -> bool:
+    """Return whether the server of ``report`` is one of :func:`find_unqueried_voters`."""
+    return report.node in map(view.name_at, find_unqueried_voters(view, report.database))
 
 
 def find_unqueried_leader(view: ClusterView, database: Database) -> str:
@@ -55,10 +59,13 @@ def describe_missing_leader(view: ClusterView, database: Database) -> str:
 def find_failed_queries(view: ClusterView, lost_nodes: Collection[str] = ()) -> list[Report]:
     """Return the failed queries of the servers that may be running.
 
-    A failure on a NotReady node is expected, and is omitted unless the machine is known to be up. A server that still
-    votes is included even on ``lost_nodes``, because a recovery without it would create a second cluster.
+    A failure on a NotReady node is expected, and is omitted if a peer's node is Ready. Without such a peer, stopped
+    kubelets cannot be distinguished from a power failure. A server that still votes is included even on ``lost_nodes``,
+    because a recovery without it would create a second cluster.
     """
     failed = []
+    pod_nodes = {pod.node for pod in view.pods_of(CENTRAL)}
+    has_ready_peer = any(node.ready for node in view.nodes if node.name in pod_nodes)
     for database in DATABASES:
         voters = sorted(map(view.name_at, find_unqueried_voters(view, database)))
         for name in voters:
@@ -67,8 +74,8 @@ def find_failed_queries(view: ClusterView, lost_nodes: Collection[str] = ()) -> 
             node = view.node(report.node)
             if report.database is not database or not report.query_failed or node is None or node.name in voters:
                 continue
-            is_machine_up = node.ready or is_kubelet_stopped(report.error)
-            if is_machine_up and node.name not in lost_nodes and node.address not in lost_nodes:
+            may_be_running = node.ready or not has_ready_peer
+            if may_be_running and node.name not in lost_nodes and node.address not in lost_nodes:
                 failed.append(report)
     return failed
 

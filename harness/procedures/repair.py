@@ -10,11 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, health, placement
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Report, health, placement
 from harness.cluster._running_releases import find_central_releases
+from harness.cluster._unqueried import find_failed_queries
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
-from harness.cluster.exec_errors import is_kubelet_stopped
+from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.health import majority
 from harness.cluster.kube_ovn_releases import always_compacts
 from harness.cluster.names import MONITOR
@@ -25,10 +26,10 @@ from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import diagnosis
 from harness.procedures._advice.remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
-from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
+from harness.procedures.diagnosis._exec_advice import advise_on_failed_exec
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import non_members, storage, symptoms, tls
-from harness.procedures.diagnosis.servers import pods_are_listed
+from harness.procedures.diagnosis.conditions import access, non_members, storage, symptoms, tls
+from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan
@@ -552,12 +553,21 @@ def _find_blocking_findings(view: ClusterView, node: Node, files: Files, down: t
     ]
 
 
+def _find_unqueried_servers(view: ClusterView, node: Node) -> list[Report]:
+    """Return the failed queries of the servers on ``node`` from which the leader still receives messages."""
+    failed = find_failed_queries(view)
+    # A kubelet or runtime can lose track of a running container. A server that has exited has no connections.
+    for database in DATABASES:
+        reports = (server.report for server in configured_servers(view, database) if server.connected)
+        failed += [report for report in reports if report is not None and is_container_stopped(report.error)]
+    return [report for report in failed if report.node == node.name and access.is_heard_by_leader(view, report)]
+
+
 def _check_node(view: ClusterView, node: Node, plan: Plan) -> list[Check]:
-    # A node stays Ready for about 45 s after its kubelet has stopped.
-    if any(report.node == node.name and is_kubelet_stopped(report.error) for report in view.reports):
-        seen = f"the kubelet on {node.name} is not running"
+    if unqueried := _find_unqueried_servers(view, node):
+        seen = f"exec failed on {node.name}, but the leader still hears from this member: {unqueried[0].error}"
         why = "the repair would kick a member that may be healthy, and could not restart its pod"
-        return [Check("NODE", REFUSED, seen, why, *advise_kubelet_restart(view, node), hosts=(node.address,))]
+        return [Check("NODE", REFUSED, seen, why, *advise_on_failed_exec(view, unqueried), hosts=(node.address,))]
     if not lookup.has_node_object(view, node) or not node.ready:
         seen, why = f"node {node.name} is not Ready", "only a running node can be repaired"
         return [Check("NODE", REFUSED, seen, why, hosts=(node.address,))]

@@ -7,15 +7,14 @@ from typing import NamedTuple
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import DATABASES, Pod, Report
-from harness.cluster.exec_errors import is_access_failure, is_kubelet_stopped
+from harness.cluster.exec_errors import is_failed_query
 
 _ERROR_PREFIX = "error: "
 """The prefix that collect.sh gives to each line of a failed request's error."""
-_REDACTED_ACCESS_FAILURES = ("forbidden", "unauthorized")
 
 
 class FailedRequest(NamedTuple):
-    """A failed ``kubectl get``, or an exec into ``pod`` that was denied or did not reach the kubelet."""
+    """A failed ``kubectl get``, or an exec into ``pod`` that leaves the state of its servers unknown."""
 
     source: InputLocation
     error: str
@@ -29,16 +28,14 @@ def find_failed_requests(section: CommandSection, command: ParsedCommand) -> Ite
     error = section.text.partition("\n")[0].removeprefix(_ERROR_PREFIX)
     if "get" in command.words:
         yield FailedRequest(section.source(), error, "")
-    elif command.pod and (
-        is_access_failure(error) or is_kubelet_stopped(error) or error.lower() in _REDACTED_ACCESS_FAILURES
-    ):
+    elif command.pod and "exec" in section.command.split() and is_failed_query(section.text):
         yield FailedRequest(section.source(), error, command.pod)
 
 
 def report_failed_queries(
     reports: Sequence[Report], pods: Iterable[Pod], failures: Sequence[FailedRequest]
 ) -> tuple[Report, ...]:
-    """Return ``reports`` with a failed query for each server that has no report because its exec did not start."""
+    """Return ``reports`` with a failed query for each server that has no report because its exec failed."""
     errors = {failure.pod: failure.error for failure in failures}
     known = {(report.node, report.database) for report in reports}
     failed = (

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from harness.addons.pasted.raft_status import StatusResponse, StorageStatus
 from harness.cluster import Database, Report
 from harness.cluster.addresses import host_of
-from harness.cluster.exec_errors import is_access_failure, is_kubelet_stopped
+from harness.cluster.exec_errors import is_failed_query
 from harness.cluster.status_precedence import Statement, resolve_reports
 
 
@@ -41,17 +41,13 @@ def reports(answers: Sequence[StatusResponse], place: NodeResolver) -> tuple[Rep
     """
     statements = [
         Statement(
-            Report(node, answer.database, answer.status, answer.error, query_failed=_has_exec_failed(answer)),
+            Report(node, answer.database, answer.status, answer.error, query_failed=is_failed_query(answer.error)),
             answer.source.moment,
         )
         for answer in answers
         if (node := place.resolve(answer))
     ]
     return resolve_reports(statements, lambda host: place.by_address.get(host, host))
-
-
-def _has_exec_failed(answer: StatusResponse) -> bool:
-    return is_access_failure(answer.error) or is_kubelet_stopped(answer.error)
 
 
 def superseded_errors(

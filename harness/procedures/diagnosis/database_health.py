@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, MemberStatus, Report, health
-from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.forecast import Standing
 from harness.procedures.diagnosis.conditions.access import is_heard_by_leader
 from harness.procedures.diagnosis.conditions.majority import LeaderlessReason, diagnose_leaderless
 from harness.procedures.diagnosis.servers import configured_servers, is_missing_from_input
-
-_KUBELET_ERROR = re.compile(r"(?:error: )?(?:error from server|unable to upgrade connection)", re.IGNORECASE)
-"""The kubectl errors in pasted input that arise between the API server and the container."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,16 +85,12 @@ def _servers_in_unknown_state(view: ClusterView, database: Database) -> list[Rep
     A server can keep running after its kubelet has stopped. A server on a NotReady node therefore counts as down only
     if no other server's status suggests that it is live.
     """
-    failed = [report for report in view.reports if report.database is database and _has_exec_failed(report)]
+    failed = [report for report in view.reports if report.database is database and report.query_failed]
     if view.leader(database) is not None:
         return [report for report in failed if is_heard_by_leader(view, report)]
     if any(status.has_leader for _, status in view.statuses(database)):
         return failed
     return [report for report in failed if (node := view.node(report.node)) is None or node.ready]
-
-
-def _has_exec_failed(report: Report) -> bool:
-    return report.query_failed or (bool(_KUBELET_ERROR.match(report.error)) and not is_container_stopped(report.error))
 
 
 def _may_have_unqueried_leader(view: ClusterView, database: Database) -> bool:

@@ -336,7 +336,7 @@ function release(image) {
 BEGIN { for (i = split(ENVIRON["known"], word, /[ \n]+/); i; i--) stays[word[i]] }
 /^error: / {
   why = "error: "
-  $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|no such host|:10250: connect: connection refused|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
+  $0 = why (match($0, /[Ff]orbidden|[Uu]nauthorized|container not found|container (is )?not running|container is in CONTAINER_EXITED|no running task found|no route to host|no such host|:10250: connect: connection refused|refused|time(d )?out|deadline exceeded|certificate|not found|no answer within [0-9]+ s|EOF|exit code [0-9]+/) ? substr($0, RSTART, RLENGTH) : "left out")
 }
 /^log: / { # Keep only the time, the level, the name of the database and the phrase that gives the cause.
   if ($0 ~ /^log: *$|[|](INFO|DBG)[|]|^log: I[0-9]+ |^log: +[*] .*(running|Starting|Exiting|Waiting)|^log: [+]|^log: [A-Z_]+ is set to|^log: (local|remote) address|^log: [[][{]"uuid"|^log: [0-9a-f.:]+$/) next

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from harness.cluster import ClusterView, Node, Report
-from harness.cluster._unqueried import find_failed_queries, find_unqueried_voters
-from harness.cluster.exec_errors import is_kubelet_stopped
+from harness.cluster import ClusterView, Report
+from harness.cluster._unqueried import find_failed_queries, is_unqueried_voter
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
+from harness.procedures.diagnosis._exec_advice import advise_on_failed_exec
 from harness.procedures.diagnosis.base import Files, condition
 from harness.procedures.diagnosis.servers import configured_servers
 
@@ -59,22 +57,9 @@ def is_heard_by_leader(view: ClusterView, report: Report) -> bool:
 def _exec_failure_finding(view: ClusterView, failed: Sequence[Report]) -> Check:
     nodes = ", ".join(dict.fromkeys(report.node for report in failed))
     databases = " and ".join(dict.fromkeys(report.database.value for report in failed))
-    finding = Check(
-        EXEC_FAILED,
-        REFUSED,
-        f"the state of {databases} on {nodes} is unknown because exec failed",
-        failed[0].error,
-        "check RBAC, admission policies and the kubelet. If exec works with kubectl, WebSocket is probably blocked: "
-        "use a direct connection, or read the state with ovnswap collect. To test exec with kubectl, run",
-        (kubectl.in_pod(view, failed[0].node, "true"),),
-        tuple(f"{report.database} server on {report.node}: {report.error}" for report in failed),
-    )
-    # A member whose Node was deleted is named by its address.
-    node = view.node(failed[0].node) or Node(failed[0].node, failed[0].node, ready=False)
-    if node.ready and not is_kubelet_stopped(failed[0].error):
-        return finding
-    seen = f"{databases} on {nodes} cannot be queried, because the kubelet does not respond"
-    is_voting = all(report.node in map(view.name_at, find_unqueried_voters(view, report.database)) for report in failed)
-    seen += "; the other members still hear from these servers" if is_voting else "; these servers may still be running"
-    todo, commands = advise_kubelet_restart(view, node)
-    return replace(finding, seen=seen, todo=todo, commands=commands)
+    seen = f"the state of {databases} on {nodes} is unknown because exec failed"
+    if all(is_unqueried_voter(view, report) for report in failed):
+        seen += "; the other members still hear from these servers"
+    todo, commands = advise_on_failed_exec(view, failed)
+    evidence = tuple(f"{report.database} server on {report.node}: {report.error}" for report in failed)
+    return Check(EXEC_FAILED, REFUSED, seen, failed[0].error, todo, commands, evidence)

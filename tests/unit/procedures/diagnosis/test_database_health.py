@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Report
 from harness.procedures.diagnosis.database_health import DatabaseHealth, measure_database, query_results
 from tests.support.diagnosis_cases import (
@@ -16,12 +17,12 @@ from tests.support.diagnosis_cases import (
     B,
     C,
     derived,
-    errors,
     exec_denied,
     restarted,
     with_last_contact,
     without_reports,
 )
+from tests.support.pasted.outputs import PODS, as_json_list, pod_object
 from tests.support.views import Cluster, healthy
 
 
@@ -116,7 +117,13 @@ def test_quorum_is_lost_if_majority_of_nodes_is_not_ready() -> None:
     ],
 )
 def test_pasted_kubectl_error_is_outage_only_if_container_is_stopped(error: str, has_quorum: bool | None) -> None:
-    assert measure_database(errors(healthy(3).view(), NB, error), NB).has_quorum is has_quorum
+    queries = (
+        f"$ kubectl exec {pod} -- ovn-appctl -t {NB.control} cluster/status {NB.schema}" for pod in PODS.values()
+    )
+    text = as_json_list([pod_object(node) for node in PODS]) + "".join(f"\n{query}\n{error}" for query in queries)
+    view = read_cluster([Text("input", text)], partly=True).view
+    assert [report.error for report in view.reports] == [error] * 3
+    assert measure_database(view, NB).has_quorum is has_quorum
 
 
 def test_query_results_exclude_inferred_and_missing_statuses() -> None:
