@@ -42,7 +42,10 @@ def find_described_messages(section: CommandSection, command: ParsedCommand) -> 
     if "Warning " not in section.text and "State: " not in section.text:
         return
     pod, lines = command.pod, section.lines()
+    is_init = False
     for position, (number, line) in enumerate(lines):
+        if line.strip() in ("Init Containers:", "Containers:") or _NAME.fullmatch(line.rstrip()):
+            is_init = line.strip() == "Init Containers:"
         if (name := _NAME.fullmatch(line.rstrip())) is not None:
             pod = name[1] if _POD_NAME.fullmatch(name[1]) else ""
         elif "Warning " in line and (event := _LISTED_EVENT.fullmatch(line)) is not None:
@@ -51,7 +54,7 @@ def find_described_messages(section: CommandSection, command: ParsedCommand) -> 
             yield Described(pod, number, _describe_event(event), is_event=True)
         elif pod and (state := _STATE.fullmatch(line.rstrip())) is not None:
             fields = _read_fields(lines[position + 1 : position + 9], state[1])
-            yield Described(pod, number, _describe_state(state[2], fields))
+            yield Described(pod, number, _describe_state(state[2], fields, is_init=is_init))
 
 
 def _describe_event(event: re.Match[str]) -> Message:
@@ -70,7 +73,7 @@ def _read_fields(lines: Sequence[tuple[int, str]], indent: str) -> dict[str, str
     return fields
 
 
-def _describe_state(state: str, fields: dict[str, str]) -> Message:
+def _describe_state(state: str, fields: dict[str, str], *, is_init: bool) -> Message:
     reason, detail = fields.get("Reason", ""), fields.get("Message", "")
     if state == "Waiting":
         return describe_waiting(reason, detail)
@@ -78,4 +81,4 @@ def _describe_state(state: str, fields: dict[str, str]) -> Message:
         finished = parsedate_to_datetime(fields.get("Finished", "")).timestamp()
     except (ValueError, OverflowError):
         finished = None
-    return describe_termination(reason, fields.get("Exit Code", ""), detail, finished)
+    return describe_termination(reason, fields.get("Exit Code", ""), detail, finished, is_init=is_init)

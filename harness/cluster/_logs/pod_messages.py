@@ -16,9 +16,13 @@ _RESTART_EXIT_CODES = ("", "0", "1", "137", "143", "255")
 """The exit codes of ordinary restarts: the start script tries again, the kubelet stops it, or the node reboots."""
 
 
-def describe_termination(reason: str, exit_code: str, detail: str = "", at: float | None = None) -> Message:
+def describe_termination(
+    reason: str, exit_code: str, detail: str = "", at: float | None = None, *, is_init: bool = False
+) -> Message:
     """Return the message for a container that has terminated. ``exit_code`` is "" if it is unknown."""
-    if reason not in _GENERIC_TERMINATION_REASONS:
+    if is_init and exit_code == "0":  # Unlike the main container, an init container is meant to finish.
+        severity = Severity.NORMAL
+    elif reason not in _GENERIC_TERMINATION_REASONS:
         severity = Severity.ERROR
     elif detail or exit_code not in _RESTART_EXIT_CODES:
         severity = Severity.WARNING
@@ -45,12 +49,18 @@ def _read_status(status: Mapping[str, Any], origin: float) -> Iterator[Message]:
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodScheduled" and condition.get("message"):
             yield Message(shorten(f"not scheduled: {condition['message']}"), Severity.ERROR)
-    for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
-        for state in (container.get("lastState") or {}, container.get("state") or {}):
-            if waiting := state.get("waiting"):
-                yield describe_waiting(str(waiting.get("reason") or ""), str(waiting.get("message") or ""))
-            if ended := state.get("terminated"):
-                reason, code = str(ended.get("reason") or ""), str(ended.get("exitCode", ""))
-                finished = ended.get("finishedAt")
-                at = datetime.fromisoformat(str(finished)).timestamp() - origin if finished else None
-                yield describe_termination(reason, code, str(ended.get("message") or ""), at)
+    for container in status.get("initContainerStatuses") or ():
+        yield from _read_container(container, origin, is_init=True)
+    for container in status.get("containerStatuses") or ():
+        yield from _read_container(container, origin, is_init=False)
+
+
+def _read_container(container: Mapping[str, Any], origin: float, *, is_init: bool) -> Iterator[Message]:
+    for state in (container.get("lastState") or {}, container.get("state") or {}):
+        if waiting := state.get("waiting"):
+            yield describe_waiting(str(waiting.get("reason") or ""), str(waiting.get("message") or ""))
+        if ended := state.get("terminated"):
+            reason, code = str(ended.get("reason") or ""), str(ended.get("exitCode", ""))
+            finished = ended.get("finishedAt")
+            at = datetime.fromisoformat(str(finished)).timestamp() - origin if finished else None
+            yield describe_termination(reason, code, str(ended.get("message") or ""), at, is_init=is_init)

@@ -152,6 +152,27 @@ def test_log_of_failing_init_container_is_requested() -> None:
     assert [command for command in commands if " logs " in command and "-c fix-owner" in command]
 
 
+@pytest.mark.parametrize("is_described", [False, True])
+@pytest.mark.parametrize(("is_init", "code", "is_quoted"), [(True, 0, False), (True, 13, True), (False, 0, True)])
+def test_termination_is_quoted_unless_init_container_succeeded(
+    is_described: bool, is_init: bool, code: int, is_quoted: bool
+) -> None:
+    pods, reason = [pod_object(node) for node in PODS], "Error" if code else "Completed"
+    pods[2]["status"]["conditions"] = [{"type": "Ready", "status": "False", "lastTransitionTime": ago(900)}]
+    pods[2]["status"]["containerStatuses"][0]["ready"] = False
+    state = f"  box:\n    State:  Terminated\n      Reason:  {reason}\n      Exit Code:  {code}\n"
+    containers = f"Init Containers:\n{state}Containers:\n" if is_init else f"Init Containers:\nContainers:\n{state}"
+    described = f"$ kubectl describe pod {PODS['ctl-c']}\nName:  {PODS['ctl-c']}\n{containers}"
+    ended = {"state": {"terminated": {"exitCode": code, "reason": reason}}}
+    if is_init and not is_described:
+        pods[2]["status"]["initContainerStatuses"] = [{"name": "box", "ready": not code, **ended}]
+    elif not is_described:
+        pods[2]["status"]["containerStatuses"][0] |= ended
+    reported = findings(cluster(described if is_described else "", pods=pods))
+    assert "PODS" in reported
+    assert (f"exit code {code}" in json.dumps(reported)) is is_quoted
+
+
 @pytest.mark.parametrize("heading", ["$ kubectl ko db health\n", ""])
 def test_health_output_of_go_plugin_names_damaged_database_and_node(heading: str) -> None:
     damage = "status: ovsdb error: inconsistent data"
