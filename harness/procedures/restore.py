@@ -41,12 +41,19 @@ OTHER_WRITERS_NOTE = (
     "too (for Neutron: neutron-ovn-db-sync-util). kube-ovn-controller does not re-create their rows"
 )
 
+NETWORK_POLICY_NOTE = (
+    "the restore suspends network policies that are newer than the backup until kube-ovn-controller has restarted. "
+    "Pods that they isolate can be reached during that time"
+)
+
 BackupComparer = Callable[[ClusterView, BackupFile], RowDifference]
 """A function that compares a backup with the running database."""
 
 _BACKUP_CHECK = "BACKUP-MISMATCH"
 
 _TABLES_WITH_TUNNEL_KEYS = ("Logical_Switch", "Logical_Router", "Logical_Switch_Port", "Logical_Router_Port")
+_POLICY_TABLES = ("ACL", "Port_Group", "Address_Set")
+"""The tables of nb that hold the rules of a network policy, the pods that it selects, and their peers."""
 
 
 def restore(
@@ -137,6 +144,8 @@ def _plan_new_restore(
         )
         return replace(plan, checks=(refusal,))
     notes += difference_notes
+    if database is Database.NB and (difference is None or any(table in difference.tables for table in _POLICY_TABLES)):
+        notes.append(NETWORK_POLICY_NOTE)
     if offline:
         return _plan_offline(view, stage, backup.size, notes, "the offline method was requested")
     reason = "a difference that is too large for one transaction is refused, and needs --offline"

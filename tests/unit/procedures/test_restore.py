@@ -19,7 +19,7 @@ from harness.operations._backups.restore_difference import with_comparison
 from harness.procedures._notes.outage import describe_outage
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.restore import restore
+from harness.procedures.restore import NETWORK_POLICY_NOTE, restore
 from harness.procedures.steps import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.projection import with_workload
 from harness.report import json_data as data
@@ -225,6 +225,29 @@ def test_restore_selects_method_by_blocking_time(tmp_path, election_timer, step_
     assert "Address_Set: 4 added, 1 deleted" in plan.notes[1]
     assert PlanRequest.from_plan(plan).offline == (step_type is StageBackup)
     assert load(data.dump(plan.as_dict()), "plan.json") == plan
+
+
+@pytest.mark.parametrize("offline", [False, True])
+@pytest.mark.parametrize(
+    ("change", "is_noted"), [("acl-add web to-lport 1000 ip drop", True), ("lsp-add web new", False)]
+)
+def test_restore_warns_only_if_it_reverts_network_policies(tmp_path, change, is_noted, offline):
+    backup, now = create_backup(tmp_path / "backup"), tmp_path / "now"
+    switch = {"op": "insert", "table": "Logical_Switch", "row": {"name": "web"}}
+    subprocess.run(["ovsdb-tool", "transact", backup, json.dumps(["OVN_Northbound", switch])], check=True)
+    shutil.copy(backup, now)
+    socket = tmp_path / "socket"
+    server = ["ovsdb-server", f"--remote=punix:{socket}", "--unixctl=none", now]
+    subprocess.run([*server, f"--run=ovn-nbctl --db=unix:{socket} {change}"], check=True)
+    plan = plan_with_difference(healthy(3).view(), backup, now, offline=offline)
+    assert "1 deleted" in plan.notes[1]
+    assert (NETWORK_POLICY_NOTE in plan.notes) is is_noted
+
+
+@pytest.mark.parametrize("database", ["nb", "sb"])
+def test_restore_of_nb_warns_about_network_policies_if_difference_is_unknown(tmp_path, database):
+    plan = restore(healthy(3).view(), str(create_backup(tmp_path / "backup", database)))
+    assert (NETWORK_POLICY_NOTE in plan.notes) is (database == "nb")
 
 
 def test_online_step_refuses_difference_that_could_cause_election(tmp_path):
