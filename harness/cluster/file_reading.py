@@ -19,12 +19,19 @@ _DAMAGE_MESSAGE_PATTERN = re.compile(
 )
 """Messages with which ovsdb-tool rejects a file's content. Its exit code is also 1 for I/O errors."""
 _NOT_JOINED = "cluster ID not yet known"
+_STANDALONE_MESSAGE = "not a clustered database"
+"""The error of ``ovsdb-tool db-cid`` for a standalone file. A file in an unknown format gets another one."""
 _FILE_NOT_FOUND_MESSAGE = "open failed (No such file or directory)"
 
 
 def database_for_file(name: str) -> Database | None:
     """Return the database whose file, or renamed file, is called ``name``."""
     return next((database for database in DATABASES if name.rpartition("/")[2].startswith(database.file)), None)
+
+
+def is_standalone(problem: FileProblem) -> bool:
+    """Return whether the file was rejected because it is in standalone format. Its records were then not read."""
+    return problem.state is FileState.DAMAGED and _STANDALONE_MESSAGE in problem.error
 
 
 def _cut_at_gap(log: str) -> tuple[str, str]:

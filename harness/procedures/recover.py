@@ -18,11 +18,16 @@ from harness.procedures._recovery.compaction import add_compaction, is_compactio
 from harness.procedures._recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures._recovery.decide import decide
 from harness.procedures._recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
-from harness.procedures._recovery.facts import CopiesAhead, CopyChoice, gather_facts
+from harness.procedures._recovery.facts import CopiesAhead, CopyChoice, RecoveryFacts, gather_facts
 from harness.procedures._recovery.final_steps import add_final_steps
 from harness.procedures._recovery.losses import DatabaseLoss
 from harness.procedures._recovery.plan_parts import create_plan
 from harness.procedures._recovery.plans import build_recovery_plan
+from harness.procedures._recovery.standalone_copies import (
+    advise_restore,
+    describe_standalone_copies,
+    find_standalone_copies,
+)
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Scale
@@ -47,14 +52,14 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     replaced = {Database(name) for name in earlier.replaced_databases} if earlier is not None else set()
     try:
         decision = decide(facts)
-    except NothingToDo:
+    except NothingToDo as nothing:
         is_resumed = earlier is not None and earlier.verb == PlanVerb.RECOVER
         if replaced and earlier is not None and is_resumed:
             plan = add_compaction(view, _plan_after_start(view, earlier.node), replaced)
             return add_final_steps(view, plan, replaced)
         if all(map(view.leader, DATABASES)) and is_compaction_unfinished(facts, is_resumed=is_resumed):
             return add_compaction(view, _plan_compaction(view), ())
-        raise
+        raise _add_standalone_copies(nothing, facts, look) from None
     assert_no_newer_copy_is_discarded(facts, decision)
     plan = build_recovery_plan(facts, decision)
     if isinstance(decision, Refuse):
@@ -65,6 +70,18 @@ def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspe
     if isinstance(decision, Rejoin | Reconcile):  # Clients may have written to a copy that the plan discards.
         replaced |= {selection.database for selection in decision.selections if selection.discarded}
     return add_stop_notes(view, add_final_steps(view, plan, replaced))
+
+
+def _add_standalone_copies(nothing: NothingToDo, facts: RecoveryFacts, inspect_files: FileInspector) -> NothingToDo:
+    """Return ``nothing`` with the advice to restore a standalone copy, if a node has one. Prefer the chosen node."""
+    nodes = sorted(facts.files, key=lambda node: node != facts.choice.node)
+    running = [database for database in DATABASES if facts.view.leader(database) is not None]
+    # Reuse the listings, because another one can need a helper pod.
+    copies = find_standalone_copies(nodes, lambda name: facts.files.get(name) or inspect_files(name), running)
+    if not copies:
+        return nothing
+    seen = f"{nothing.seen}; {describe_standalone_copies(copies)}"
+    return NothingToDo(seen, why=nothing.why, todo=f"{nothing.todo}; or, {advise_restore(facts.view, copies[0])}")
 
 
 def _plan_after_start(view: ClusterView, copy: str) -> Plan:

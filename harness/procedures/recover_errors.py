@@ -9,6 +9,11 @@ from harness.cluster._file_source import FileSource
 from harness.cluster.database_copy import LAST_COPY, FileInspector, candidate_nodes
 from harness.cluster.file_problem import FileState
 from harness.errors import BadInput
+from harness.procedures._recovery.standalone_copies import (
+    describe_standalone_copies,
+    find_standalone_copies,
+    format_download,
+)
 from harness.procedures.advice_tags import (
     Advice,
     InlineCommand,
@@ -155,6 +160,8 @@ def _explain_lost_data(
             todo=f"label the node that had the address {address} or replaces it, then rerun this command: {label}",
         )
     from_backup = _advise_restoring_backup(view, missing, [node for node in ready if node in view.labelled()])
+    if copies := find_standalone_copies([node.name for node in ready], inspect_files, missing):
+        from_backup += f"; {describe_standalone_copies(copies)}. To download a FILE: {format_download(view, copies[0])}"
     from_former_member = "if a former member still has database files: ovnswap plan recover --copy NODE"
     todo = f"{from_former_member}; otherwise, {from_backup}"
     unread = [

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
 from harness.cluster.database_copy import rank_copies, was_replaced
+from harness.cluster.file_reading import database_for_file, is_standalone
 from harness.errors import BadInput
 from harness.procedures import recover_damaged
 from harness.procedures._recovery.decisions import (
@@ -31,6 +32,7 @@ from harness.procedures._recovery.facts import (
 )
 from harness.procedures._recovery.losses import DatabaseLoss, find_unreachable_hosts
 from harness.procedures._recovery.sources import choose_source_node, choose_sources
+from harness.procedures._recovery.standalone_copies import StandaloneCopy, advise_restore, describe_standalone_copies
 from harness.procedures.planning import lookup
 from harness.procedures.recover_errors import explain_missing_copy, explain_uninspected_files, recommend_apply
 
@@ -107,11 +109,22 @@ def _find_chosen_file(facts: RecoveryFacts) -> DatabaseCopy:
     renamed = [copy for copy in facts.chosen_copies if copy.is_kept]
     if source := next((copy for copy in renamed if copy.name == choice.file and copy.members), None):
         return source
+    _reject_standalone_file(facts)
     if renamed:
         todo = f"choose one of the copies on {choice.node}: {', '.join(copy.name for copy in renamed)}"
     else:
         todo = recommend_apply(facts.arguments, before="ovnswap status -v lists the copies; ")
     raise BadInput(f"{choice.argument} is not a readable copy that was set aside", todo=todo)
+
+
+def _reject_standalone_file(facts: RecoveryFacts) -> None:
+    """Raise :class:`BadInput` with the steps of a restore if ``--copy`` selects a standalone file."""
+    choice, database = facts.choice, database_for_file(facts.choice.file)
+    problems = facts.files[choice.node].problems if choice.node in facts.files else ()
+    if database is not None and any(problem.name == choice.file and is_standalone(problem) for problem in problems):
+        copy = StandaloneCopy(database, choice.node, choice.file, was_read=True)
+        why = "a recovery needs a clustered file"
+        raise BadInput(describe_standalone_copies([copy]), why=why, todo=advise_restore(facts.view, copy))
 
 
 def _find_rebuilt_copy(facts: RecoveryFacts, database: Database) -> DatabaseCopy:

@@ -15,6 +15,7 @@ from harness.cluster import NodeFiles
 from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileState
 from harness.errors import BadInput
+from harness.procedures.recover import recover
 from tests.support.pasted.node_output import add_checksum
 from tests.support.raft_records import LEFT_NOTE
 
@@ -101,3 +102,20 @@ def test_truncated_output_and_output_from_unknown_machine_are_rejected(directory
     for text in (output[: output.index("== ovnsb")], add_checksum(output.replace("192.0.2.12", "192.0.2.99"))):
         with pytest.raises(BadInput):
             read_files(text)
+
+
+@pytest.mark.parametrize("is_standalone", [True, False])
+def test_recovery_without_clustered_file_names_only_standalone_backup(directory: Path, is_standalone: bool) -> None:
+    backup = directory / "ovnnb_db.db.backup-1790000000-ab12cd"
+    (directory / "ovnnb_db.db").unlink()
+    if is_standalone:
+        subprocess.run(["ovsdb-tool", "create", backup, directory.parent / "schema"], check=True)
+    else:
+        backup.write_bytes(bytes(512))
+    output = run_script(directory, {**BETA, "ovsdb-tool": f'exec {shutil.which("ovsdb-tool")} "$@"'})
+    pods = "".join(line for line in PODS.splitlines(keepends=True) if "alpha" not in line)
+    cluster = read_cluster([Text("input", f"{pods}$ ssh beta sudo sh -s <node-files.sh\n{output}")])
+    with pytest.raises(BadInput) as raised:
+        recover(cluster.view, (), "", (cluster.files or {}).get)
+    assert "ovnswap plan restore FILE" in raised.value.todo
+    assert (backup.name in raised.value.todo) is is_standalone
