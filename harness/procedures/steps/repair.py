@@ -15,7 +15,7 @@ from functools import cache
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
-from harness.cluster._unqueried import describe_missing_leader
+from harness.cluster._unqueried import describe_missing_leader, is_unqueried_voter
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import reason_to_keep_files, unread_files
 from harness.cluster.forecast import Forecast, Impact
@@ -241,6 +241,13 @@ class RemoveStale(Goal):
         return entry.address if len(same_prefix) > 1 else entry.sid4
 
     def blocked(self, view: ClusterView) -> Problem | None:
+        report = view.report(self.database, self.node)
+        if report is not None and report.query_failed and is_unqueried_voter(view, report):
+            return Problem(
+                f"exec failed on {self.node}, but its {self.database} server still votes: {report.error}",
+                why="the kick would remove a member that may be healthy",
+                todo=f"restore access to the kubelet on {self.node}",
+            )
         # Stale IDs on other hosts must not block this removal.
         with_stale_ids = tuple(health.duplicate_hosts(view, self.database))
         problem = check_other_members(view, self.database, self.address, (*with_stale_ids, *self.down))

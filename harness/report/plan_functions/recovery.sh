@@ -10,6 +10,17 @@ running_pods() (
     $2 && index(live, " " $2 " ") { print $1 " runs on " $2 }'
 )
 
+# failed_execs REPLIES: print kubectl's errors for Ready nodes, unless they show
+# that the container has stopped. The server on such a node may be running.
+failed_execs() (
+  live=$(live_nodes) || query_failed "$live"
+  stopped='container not found|container.*not running|CONTAINER_EXITED'
+  echo "$1" | awk -v live="$live" '
+    $1 == "@" { is_ready = index(live, " " $3 " "); next }
+    is_ready && /^(Error from server|error: )/' |
+    grep -Eiv "$stopped|no running task"
+)
+
 # stop_central nb|sb... [-- CLUSTER...]: scale ovn-central to zero. Refuse if
 # one of the databases has a leader, unless it is in one of the given clusters,
 # which were bootstrapped after the data was lost.
@@ -21,6 +32,7 @@ stop_central() (
     replies=$(ask "$db")
     errors='^(error: kubectl|Unable to connect|The connection)'
     unknown=$(echo "$replies" | grep -E "$errors|Forbidden|Unauthorized")
+    [ -n "$unknown" ] || unknown=$(failed_execs "$replies")
     [ -z "$unknown" ] || fail "failed to check for a leader of $db: $unknown"
     # An interactive bash cannot parse a multi-line string inside "$(...)".
     program='/^Cluster ID:/ { cluster = substr($4, 2, 36) }

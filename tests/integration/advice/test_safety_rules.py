@@ -17,11 +17,12 @@ import pytest
 
 from harness.cli import change_output
 from harness.cluster import DATABASES, Database, Versions
+from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
 from harness.operations import execution
 from harness.operations.execution import RunTarget
 from harness.operations.stop_control import RunControl, StopConditions
-from harness.procedures import guarded
+from harness.procedures import guarded, steps
 from harness.procedures import safety_rules as rules
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
@@ -229,3 +230,33 @@ def test_runbook_replaces_leader_without_long_stall(seed: int, tmp_path: Path) -
     history = client.stop()
     assert max(history.longest_stall(database) for database in DATABASES) < 10.0
     assert {machine.name for machine, _ in lab.machines.servers(Database.NB)} == {B, C, D}
+
+
+def find_disturbance(name: str) -> Disturbance:
+    return next(disturbance for disturbance in DISTURBANCES if str(disturbance) == name)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_exec_broken", [True, False], ids=["leaders-unqueried", "no-leader"])
+def test_script_stops_central_only_if_ready_nodes_report_no_leader(is_exec_broken: bool, tmp_path: Path) -> None:
+    disturbance = find_disturbance("RECOVERY-NEEDED-member-returns")
+    task = create_task(disturbance, tmp_path)
+    if is_exec_broken:
+        disturbance.disturb(task.lab)
+        task.lab.wait(lambda: task.lab.view().node(B).ready, 60.0, "the node to be Ready")
+        assert task.lab.inject(Fault(FaultKind.KUBELET_STOP, (A, B)))
+    OPERATORS[Route.SCRIPT](task)
+    assert (task.lab.view().workload("ovn-central").replicas == 0) is not is_exec_broken
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_exec_broken", [True, False], ids=["unqueried", "frozen"])
+def test_repair_kicks_frozen_member_but_not_unqueried_voter(is_exec_broken: bool) -> None:
+    lab = Lab(replace(SPEC, members=5, spares=0), Tape(seed=3))
+    step = steps.RemoveStale(Database.NB, C, lab.spec.address(C))
+    if is_exec_broken:
+        assert lab.inject(Fault(FaultKind.KUBELET_STOP, (C,)))
+    else:
+        assert lab.inject(Fault(FaultKind.PAUSE, (C,)))
+    lab.sleep(15.0)
+    assert (step.blocked(lab.view()) is not None) is is_exec_broken
