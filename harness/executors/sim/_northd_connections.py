@@ -18,6 +18,7 @@ from math import inf
 
 from fake_raft import Process
 from harness.cluster import Database
+from harness.cluster.addresses import split_list
 from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.ovn_central import SimulatedContainer
 
@@ -69,7 +70,7 @@ class Session:
         self._database = database
         # OVS shuffles the addresses. The order is derived from the pod's name, so that saved schedules stay valid.
         prefix = f"{container.pod.name} {database.value} "
-        listed = [address for address in container.pod.env.get("NODE_IPS", "").split(",") if address]
+        listed = split_list(container.pod.env.get("NODE_IPS", ""))
         self._addresses = sorted(listed, key=lambda address: hashlib.sha256((prefix + address).encode()).digest())
         self._backoff = Backoff(len(listed))
         self._attempts = 0

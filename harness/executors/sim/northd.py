@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from fake_raft import Process
 from harness.cluster import Database
 from harness.cluster._northd_lock import ACTIVE_STATUS, NOT_CONNECTED
+from harness.cluster.addresses import split_list
 from harness.executor import Reply
 from harness.executors.sim._northd_connections import NorthdConnections
 from harness.executors.sim.container_runtime import SimulatedRuntime
@@ -25,7 +26,7 @@ Leaders = tuple[tuple[SimulatedMachine, Process], tuple[SimulatedMachine, Proces
 
 def _is_listed(machine: SimulatedMachine, container: SimulatedContainer) -> bool:
     """Return whether the container's NODE_IPS has the machine's address. northd connects to no other address."""
-    return machine.address in container.pod.env.get("NODE_IPS", "").split(",")
+    return machine.address in split_list(container.pod.env.get("NODE_IPS", ""))
 
 
 class Northd:
