@@ -202,11 +202,14 @@ echo "$ $1"
 probe='
 scheme=tcp; tls=;
 if [ "${ENABLE_SSL:-false}" != false ]; then
-  scheme=ssl; tls="-p /var/run/tls/key -c /var/run/tls/cert -C /var/run/tls/cacert";
+  scheme=ssl;
+  tls="-p /var/run/tls/key -c /var/run/tls/cert -C /var/run/tls/cacert";
 fi;
 connect() {
   for seconds in 2 8; do
-    error=$(ovsdb-client --timeout=$seconds $tls list-dbs "$scheme:[$1]:$port" 2>&1 >/dev/null) && return;
+    client="ovsdb-client --timeout=$seconds $tls";
+    error=$($client list-dbs "$scheme:[$1]:$port" 2>&1 >/dev/null) &&
+      return;
     [ $? = 142 ] && error="timed out" || sleep 1;
   done 2>/dev/null;
   false;
@@ -217,7 +220,8 @@ for ip in "$@"; do
     state=open;
     if ! connect "$ip"; then
       cause=$(echo "$error" | tail -n 1 | cut -c -200);
-      connect "$POD_IP" && state="blocked: $cause" || state="not checked: $cause";
+      state="not checked: $cause";
+      connect "$POD_IP" && state="blocked: $cause";
     fi;
     echo "from $POD_IP to $ip port $port: $state";
   done;
