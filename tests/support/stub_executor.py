@@ -6,10 +6,12 @@ schedules a function, and the ``before`` and ``after`` hooks run around every mu
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from itertools import permutations
 from typing import TypeVar
 
-from harness.cluster import ClusterView, Database, NodeFiles, Pod, Report, RolloutStatus
+from harness.cluster import ClusterView, Database, Node, NodeFiles, Pod, Report, RolloutStatus
+from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.executor import Capability, Reply, Timing, WaitTimeout
 from tests.support.views import Cluster
 
@@ -39,6 +41,13 @@ class StubExecutor:
 
     def file_damage(self, database: Database, node: str) -> str:
         return ""
+
+    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
+        return tuple(
+            PortProbe(source.address, target.address, port, PortState.OPEN)
+            for source, target in permutations(nodes, 2)
+            for port in (6641, 6642)
+        )
 
     # -- script -------------------------------------------------------------------------------------------------
 

@@ -192,12 +192,10 @@ def merge_facts(
         *_describe_old_lines(evidence),
         *_describe_unused_listings(found, place),
     )
-    assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
-    if not named:
-        assumptions.append(f"the namespace is {where} (not in the input; specify another with -n)")
+    assumptions = _list_assumptions(view, found, files, is_namespace_known=bool(named))
     checked_nodes = find_checked_nodes(found.file_checks, place)
     view = _add_missing_files(view, files, checked_nodes)
-    return KnownCluster(view, tuple(assumptions), files or None, unread, checked_nodes=checked_nodes)
+    return KnownCluster(view, assumptions, files or None, unread, checked_nodes=checked_nodes)
 
 
 def _build_resolver(
@@ -240,6 +238,15 @@ def _add_missing_files(view: ClusterView, files: Mapping[str, NodeFiles], checke
 def _find_unidentified_errors(facts: PastedFacts, place: NodeResolver) -> list[StatusResponse]:
     """Return the failed status queries that name an unknown pod or host. Those without a name are fault lines."""
     return [item for item in facts.answers if (item.pod or item.host) and not place.resolve(item)]
+
+
+def _list_assumptions(
+    view: ClusterView, found: PastedFacts, files: Mapping[str, NodeFiles], *, is_namespace_known: bool
+) -> tuple[str, ...]:
+    assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
+    if not is_namespace_known:
+        assumptions.append(f"the namespace is {view.namespace} (not in the input; specify another with -n)")
+    return tuple(assumptions)
 
 
 def _describe_unchecked_output(files: Mapping[str, NodeFiles]) -> Iterator[str]:

@@ -26,6 +26,8 @@ def test_fault_is_not_selected_by_default() -> None:
         "failed-call",
         "command-fails",
         "command-hangs",
+        "blocked-client-ports",
+        "blocked-raft-ports",
     }
 
 
