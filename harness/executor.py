@@ -373,6 +373,13 @@ class ClientPorts(Protocol):
         """Connect from the ovn-central pod on each of ``nodes`` to both client ports of each other node."""
 
 
+class FileCheckErrors(Protocol):
+    """An optional method that explains why :meth:`FileChecks.file_damage` has returned None."""
+
+    def last_file_check_error(self, database: Database, node: str) -> str:
+        """Return why the latest check of this file did not finish, or "" if it did."""
+
+
 class ElectionTimers(Protocol):
     """Methods that an executor needs only if its cluster views contain the sizes of the database files."""
 
@@ -511,11 +518,26 @@ def check_member_file(executor: Executor, database: Database, node: str) -> str 
     return check(database, node)
 
 
+def can_check_files(executor: object) -> bool:
+    """Return whether ``executor`` and every executor that it wraps implement :meth:`FileChecks.file_damage`."""
+    if find_optional_method(executor, FileChecks.file_damage) is None:
+        return False
+    inner = getattr(executor, "inner", None)
+    return inner is None or can_check_files(inner)
+
+
+def explain_unverified_file(executor: Executor, database: Database, node: str) -> str:
+    """Return why :func:`check_member_file` has just returned None for this file."""
+    read_error = find_optional_method(_unwrap(executor), FileCheckErrors.last_file_check_error)
+    error = read_error(database, node) if read_error is not None else ""
+    return error or "the check did not finish"
+
+
 def file_damage(executor: Executor, database: Database, node: str) -> str:
     """Check the file of ``database`` on ``node`` now, and return the reason why a server could not start from it.
 
-    The result "" means that no damage was found, not that the file is intact. The check may not have finished, which
-    does not block a change (see the finding ``file-not-verified``). An executor without the check causes a warning.
+    The result "" means that no damage was found, not that the file is intact, because the check may not have finished.
+    Do not base a decision on it. :func:`check_member_file` distinguishes the two cases.
     """
     return check_member_file(executor, database, node) or ""
 

@@ -358,6 +358,7 @@ def lock_cluster(
     ):
         notify(f"on: {connection.describe_cluster(executor)}")
         lock = acquire_lock(executor, settings.run_id, notify, outwait_holder=outwait_holder)
+        executor.accepted = settings.accepted
         if not settings.dry_run:
             executor.directories.delete_abandoned_pods()
         yield LockedCluster(executor, lock, journal, settings, callbacks, pods)

@@ -95,12 +95,13 @@ OTHERS_HEALTHY = SafetyRule(
 )
 FILES_INTACT = SafetyRule(
     "FILES-INTACT",
-    "A remaining member's pod is deleted only if its database files are intact.",
-    _RESTARTS,
-    apply="Runs ovsdb-tool check-cluster at the start and before each restart.",
-    guide="Checks the files at the start, and shows the check before each restart.",
-    script="Runs ovsdb-tool check-cluster at the start and before each restart.",
-    commands="Run ovsdb-tool check-cluster before each restart.",
+    "A rollout restarts a remaining member, or a leadership transfer risks a restart, only if that member's database "
+    "files are intact.",
+    (*_RESTARTS, steps.Remove, steps.KeepTogether, steps.RemoveStale, steps.SetAside, steps.RestartPod),
+    apply="Runs ovsdb-tool check-cluster at the start, and before each restart or transfer that can cause one.",
+    guide="Checks the files at the start, and shows the check before each restart or transfer that can cause one.",
+    script="Runs ovsdb-tool check-cluster at the start, and before each restart or transfer that can cause one.",
+    commands="Run ovsdb-tool check-cluster before each restart or transfer that can cause one.",
 )
 REMAINING_FILES = SafetyRule(
     "REMAINING-FILES",

@@ -217,19 +217,28 @@ class Runner:
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
-                # A client can write only if its OVN_DB_IPS lists the leader, and it can connect to it. A member may be
-                # missing from that list, for example because another tool has reverted it. Before stopping, transfer
-                # leadership away from each such member, so that the clients can keep writing.
-                with suppress(OvnswapError):
-                    unlisted = find_members_unknown_to_clients(view := self._executor.view())
-                    for host in sorted({*unlisted, *self._port_guard.blocked_hosts}):
-                        transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
+                self._move_leaders_for_clients()
             self._timers.restore()
             raise
         self._timers.restore()
         ended = self._executor.now()
         self._write_journal("finished", at=ended)
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
+
+    def _move_leaders_for_clients(self) -> None:
+        """Before the run stops, transfer leadership away from each member that a client cannot use.
+
+        A client can write only if its OVN_DB_IPS lists the leader, and it can connect to it. A member may be missing
+        from that list, for example because another tool has reverted it.
+        """
+        try:
+            view = self._executor.view()
+            for host in sorted({*find_members_unknown_to_clients(view), *self._port_guard.blocked_hosts}):
+                transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
+        except StepFailed as error:
+            self._report_warning(f"failed to move a leader that the clients may be unable to use: {error}")
+        except OvnswapError:
+            pass  # This must not replace the error that stopped the run.
 
     def _restore_rollout_pause(self) -> None:
         """Pause the rollout again if another client resumed it while it was supposed to stay paused.

@@ -63,6 +63,7 @@ from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.report._exports.guarded_commands import move_leader_off
+from harness.report._exports.leader_files import check_leader_files
 from harness.report._exports.rollback import Rollback, find_rollbacks, format_standalone
 from harness.report._port_text import format_port_lines
 from harness.report.plan_commands import find_step_location, step_command_lines
@@ -320,8 +321,10 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
             continue
         node = clean(view.name_at(host))
         problem = f"{node} is the {database} leader, but a pod that needs it lacks {host} in NODE_IPS"
-        command = transfer_leadership(view, find_leader_pod_name(view, database), database)
-        lines += [f"  FIRST:     {problem}. Transfer leadership:", f"    {clean(command)}"]
+        pod = find_leader_pod_name(view, database)
+        file_checks = [check_leader_files(view, pod, node)] if can_transfer_stop_leader(view) else []
+        commands = [*file_checks, transfer_leadership(view, pod, database)]
+        lines += [f"  FIRST:     {problem}. Transfer leadership:", *(f"    {clean(command)}" for command in commands)]
         if pause := await_checker(view):  # The next transfer is only safe after another health check.
             return [*lines, *(f"    {clean(command)}" for command in pause)]
     return lines

@@ -9,13 +9,16 @@ import click
 from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import PATH, acceptance_options, cluster_options, combine_options
 from harness.cli.options.procedure import continue_with_option
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.values import ClusterOptions
 from harness.operations.changes import resume_change
 
-cluster_run_options = combine_options(click.pass_context, cluster_options, control_options, run_output_options)
+cluster_run_options = combine_options(
+    click.pass_context, accept_option, cluster_options, control_options, run_output_options
+)
 """The options of a command that changes a real cluster."""
 
 

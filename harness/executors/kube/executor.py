@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
+from harness.cluster._logs.acceptance import Acceptance
 from harness.cluster._northd_lock import QUERY as NORTHD_QUERIES
 from harness.cluster._northd_lock import build_northd_script
 from harness.cluster._ovs_restart.counting import RestartCounter, SwitchReader
@@ -121,6 +122,9 @@ class KubernetesExecutor(ClusterExecutor):
         """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
         self.directories = NodeDirectories(api, found, self._about_to_change, may_create=may_create_pods)
         self._file_verifier = FileVerifier(self._check_file)
+        self._file_check_errors: dict[tuple[str, Database], str] = {}
+        self.accepted: tuple[Acceptance, ...] = ()
+        """The risks that the operator has accepted for this run. Steps read them from each view."""
         code = api.read("version", "get_code")
         major, minor = (int("".join(filter(str.isdigit, str(code[part]))) or 0) for part in ("major", "minor"))
         self._kubernetes = major, minor
@@ -207,7 +211,7 @@ class KubernetesExecutor(ClusterExecutor):
         # A frozen server responds only when it continues. Dating that response back would hide the outage.
         view = replace(view, at=max(view.at, self._responded_at), reports=resolve_poll(view.reports, view.nodes))
         if self.lock is not None:  # A step that deletes files must know which cluster a restore has replaced.
-            view = replace(view, runs=self.lock.runs)
+            view = replace(view, runs=self.lock.runs, accepted=self.accepted)
         with_leader = [
             {node for node, status in view.statuses(db) if status.has_leader and view.leader(db)} for db in DATABASES
         ]
@@ -235,9 +239,14 @@ class KubernetesExecutor(ClusterExecutor):
     def file_damage(self, database: Database, node: str) -> str | None:
         """Check one file again, ignoring earlier results. See :class:`harness.executor.FileChecks`."""
         problem = self._check_file(node, database)
-        if problem is None:
-            return ""
-        return problem.error if problem.state is FileState.DAMAGED else None
+        if problem is not None and problem.state is not FileState.DAMAGED:
+            self._file_check_errors[node, database] = problem.error
+            return None
+        self._file_check_errors.pop((node, database), None)
+        return "" if problem is None else problem.error
+
+    def last_file_check_error(self, database: Database, node: str) -> str:
+        return self._file_check_errors.get((node, database), "")
 
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
         """See :class:`harness.executor.ClientPorts`."""

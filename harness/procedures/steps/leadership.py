@@ -162,7 +162,7 @@ def transfer_leadership_away(
         if (started := executor.now()) >= deadline:
             break
         next_transfer_at[database] = started + _NORTHD_RECONNECT_TIME
-        if not request_transfer(executor, view, database, is_required=is_required):
+        if not request_transfer(executor, view, database, is_required=is_required, is_before_stop=True):
             break
         if can_transfer_stop_leader(view):
             if not health.all_problems(view):
@@ -172,7 +172,7 @@ def transfer_leadership_away(
     for database in (Database.SB, Database.NB):
         view = executor.view()
         if (leader := view.leader(database)) is not None and leader[0] == node:
-            request_transfer(executor, view, database, is_required=is_required)
+            request_transfer(executor, view, database, is_required=is_required, is_before_stop=True)
     _move_northd_lock(executor, node, tied_nodes)
 
 

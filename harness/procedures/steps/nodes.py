@@ -19,6 +19,7 @@ from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps._daemonset_commands import DaemonSetCommands
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.file_guard import report_file_problems
 from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import tag
@@ -228,6 +229,7 @@ class ConfirmEnd(ConfirmAddresses):
         )
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        report_file_problems(executor, view)
         executor.sleep(PROPAGATION_DELAY)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:

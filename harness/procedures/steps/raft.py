@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
-from harness.cluster._transfer_risk import is_transfer_safe
+from harness.cluster._transfer_risk import can_transfer_stop_leader, is_transfer_safe
 from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
@@ -15,7 +15,7 @@ from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps._northd_handover import follow_leaders
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
-from harness.procedures.steps.file_guard import is_running_member, require_remaining_files
+from harness.procedures.steps.file_guard import is_running_member, require_leader_files, require_remaining_files
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
@@ -235,6 +235,10 @@ class Remove(Removal, Goal):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if not is_running_member(view, self.address):
             return self._kick(executor, view)
+        is_leader = find_leader_hosts(view).get(self.database) == self.address
+        if is_leader and can_transfer_stop_leader(view) and is_transfer_safe(view, (self.address,)):
+            # This leader receives its own kick, which makes it transfer leadership (see _select_recipient).
+            require_leader_files(executor, view, view.name_at(self.address))
         require_remaining_files(executor, view, self.address)
         return self._kick_when_healthy(executor)  # Checking a large file can take a minute.
 

@@ -38,6 +38,7 @@ from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps._leader_check import recheck_leaders
+from harness.procedures.steps._transfer import postpone_slow_transfers
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale
 from harness.procedures.steps.file_guard import require_intact_files, require_remaining_files
@@ -652,14 +653,15 @@ class RollNextPod(Step):
                 self.tend(executor, now)
             return done
 
-        try:
-            now = executor.view().workload(CENTRAL)
-            if now is not None and now.paused:  # Another client may have resumed the rollout already.
-                executor.resume(CENTRAL)
-            executor.wait(is_replaced, SETTLE_TIMEOUT, "the rollout to replace one pod")
-        finally:
-            # Also pause after a timeout or Ctrl-C, or the rollout would continue with the next member.
-            pause_rollout(executor, view)
+        with postpone_slow_transfers():
+            try:
+                now = executor.view().workload(CENTRAL)
+                if now is not None and now.paused:  # Another client may have resumed the rollout already.
+                    executor.resume(CENTRAL)
+                executor.wait(is_replaced, SETTLE_TIMEOUT, "the rollout to replace one pod")
+            finally:
+                # Also pause after a timeout or Ctrl-C, or the rollout would continue with the next member.
+                pause_rollout(executor, view)
 
     def _find_outdated_victim(self, view: ClusterView) -> Pod | None:
         """Return the pod that this step has yet to replace, or None if another client's rollout has done so."""

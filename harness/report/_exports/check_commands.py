@@ -26,7 +26,7 @@ _MAX_TRANSFERS = 16
 _EACH_POD = Expression("$p")
 _NODE_IPS = '.spec.containers[*].env[?(@.name=="NODE_IPS")].value'
 _CHECK_FILES = rf"""{FREE_MEMORY}[ -z "$free" ] || {{ ulimit -c 0; ulimit -v "$((free * 3 / 4 + 1))"; }} 2>/dev/null;
-for db in nb sb; do
+for db in @DATABASES@; do
   for try in 1 2 3; do
     error=$(ovsdb-tool check-cluster "/etc/ovn/ovn${{db}}_db.db" 2>&1 >/dev/null) && code=0 && break;
     code=1;
@@ -35,7 +35,7 @@ for db in nb sb; do
   [ "$code" = 0 ] || {{ echo "$db: $error" | cut -c -300; exit 1; }};
 done
 """
-"""A script that verifies both database files in a pod.
+"""A script that verifies the database files in a pod.
 
 The memory limit makes ovsdb-tool fail instead of triggering the OOM killer. A record that is being written looks
 truncated, so a rejected file is checked again. A file with a snapshot and no log entries is valid.
@@ -161,9 +161,10 @@ def are_pods_gone(view: ClusterView, nodes: Sequence[str]) -> str:
     return f'rows=$(kubectl get pod {where} -o wide) && ! echo "$rows" | {_select_nodes(nodes)}'
 
 
-def are_files_intact(view: ClusterView, pod: str) -> str:
-    """Return a test that both database files in ``pod`` pass ``ovsdb-tool check-cluster``."""
-    return lines.in_pod(view, pod, f"sh -c '{as_one_line(_CHECK_FILES)}'")
+def are_files_intact(view: ClusterView, pod: str, databases: Sequence[Database] = DATABASES) -> str:
+    """Return a test that the files of ``databases`` in ``pod`` pass ``ovsdb-tool check-cluster``."""
+    script = _CHECK_FILES.replace("@DATABASES@", " ".join(database.value for database in databases))
+    return lines.in_pod(view, pod, f"sh -c '{as_one_line(script)}'")
 
 
 def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: Sequence[str]) -> str:

@@ -17,6 +17,7 @@ from harness.procedures.steps import Step
 from harness.procedures.steps import command_lines as lines
 from harness.procedures.steps.command_comments import PodDeletion
 from harness.report._exports import check_commands as checks
+from harness.report._exports.leader_files import TransferLoop, add_leader_file_checks
 from harness.util.quoting import clean
 from harness.util.tagged_text import find_tag, tag
 
@@ -26,7 +27,7 @@ def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[
 
     Each added line is tagged with its :class:`SafetyRule`, and has its purpose as a trailing comment.
     """
-    guarded = _add_own_checks(step, view, commands)
+    guarded = add_leader_file_checks(step, view, _add_own_checks(step, view, commands), _find_serving_pods(view))
     if not (guarded and isinstance(step, rules.LOCK_FREE.steps)):
         return guarded
     problem = "another run or a node's stop holds the lock -> wait, or check it with ovnswap lock show"
@@ -182,7 +183,7 @@ def _check_files(rule: SafetyRule, view: ClusterView, pod: Pod) -> str:
         checks.are_files_intact(view, pod.name),
         f"check the database files on {pod.node}",
         f"the files on {pod.node} are damaged or could not be checked, so a restart could lose writes -> "
-        "run ovnswap check with the arguments of this plan",
+        f"run ovnswap check with the arguments of this plan, and see ovnswap explain {rules.FILES_INTACT.id}",
     )
 
 
@@ -233,7 +234,7 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
                 purpose = f"move the leader of {database} off {' and '.join(nodes)}"
                 if checks.STOP_PREFIX in command:
                     purpose += ", and stop if this prints STOP"
-                yield _describe(rules.LEADERS_LISTED, command, purpose)
+                yield tag(_describe(rules.LEADERS_LISTED, command, purpose), TransferLoop(tuple(nodes)))
 
 
 def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str]:

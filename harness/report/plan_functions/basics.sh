@@ -4,6 +4,19 @@ k() { kubectl -n "$ns" "$@" </dev/null; }
 
 say() { printf '%s\n' "$*" >&2; }
 
+# muted COMMAND...: run COMMAND without its error output, except for warnings.
+muted() (
+  [ -z "$is_muted" ] || { "$@"; exit; }
+  is_muted=yes
+  "$@" 3>&2 2>/dev/null
+)
+
+warn() {
+  if [ -z "$is_muted" ]; then say "  warning: $*"; else
+    printf '%s\n' "  warning: $*" >&3
+  fi
+}
+
 fail() { say "NOT DONE: $*"; exit 1; }
 
 # query_failed MESSAGE: print the error instead of the result and fail, so that
@@ -38,7 +51,7 @@ until_so() (
 try_for() (
   seconds=$1
   shift
-  until_so "$seconds" "$1" "$@" 2>/dev/null || true
+  muted until_so "$seconds" "$1" "$@" || true
 )
 
 # unless CHECK... -- COMMAND...: run COMMAND as soon as CHECK prints no problem.

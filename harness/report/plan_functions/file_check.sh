@@ -4,7 +4,7 @@
 # replace it with an empty one at the next start, which can lose acknowledged
 # writes. A record that is being written appears truncated, so the file must be
 # rejected three times. The memory limit protects the servers from the OOM
-# killer. If the tool cannot finish, print a warning, as ovnswap apply does.
+# killer. If the tool cannot finish, report that with unverified_file.
 damaged_file() (
   check='
     free=$(cat /proc/meminfo 2>/dev/null | sed -n "s/^MemAvailable: *//p");
@@ -34,10 +34,11 @@ damaged_file() (
       *'result: 0' | *'all logs are empty result: 1') exit 0 ;;
       *'result: 1') echo "$error" | grep -Eq "$damage" && continue ;;
       *'result: '[0-9]*) ;;
-      *) query_failed "failed to check the $2 file in pod $1: $error" ;;
+      *) query_failed "failed to check the $2 file in pod $1 on" \
+        "$(node_of "$1") ($error) -> check that kubectl exec works there" ;;
     esac
-    say "  warning: the $2 file in pod $1 is not verified: $error"
-    exit 0
+    unverified_file "$1" "$2" "$error"
+    exit
   done
   schema=OVN_Northbound
   [ "$2" = nb ] || schema=OVN_Southbound
@@ -47,10 +48,64 @@ damaged_file() (
     "pod, and make the server rewrite its file: $(restrict_to_cluster "$fix")"
 )
 
+node_of() { pods | awk -F'|' -v pod="$1" '$1 == pod { print $2 }'; }
+
+# unverified_file POD nb|sb ERROR: warn about a check that did not finish. Fail
+# instead if $must_verify is set, unless the operator has accepted the risk.
+unverified_file() (
+  node=$(node_of "$1")
+  why="failed to verify the $2 file on $node ($3) -> copy /etc/ovn/ovn$2_db.db"
+  why="$why from pod $1 to a machine with enough free memory, and run"
+  why="$why ovsdb-tool check-cluster on the copy"
+  value=file-not-verified:$node name=OVNSWAP_ACCEPT_FINDING
+  if [ -n "$must_verify" ] &&
+    ! echo "$OVNSWAP_ACCEPT_FINDING" | grep -qFx "$value"; then
+    give_up "REMAINING-FILES: $why. If the copy is intact, run:" \
+      "export $name=\"\$(echo \"\$$name\"; echo $value)\""
+  fi
+  warn "$why"
+)
+
 # damaged_files POD...: check both files of each pod.
 damaged_files() (
   for pod in "$@"; do
     damaged_file "$pod" nb && damaged_file "$pod" sb || exit
+  done
+)
+
+# damaged_leader NODE: check the files from which the servers on NODE would
+# restart. A repair may have renamed the file of a database that has kicked it.
+damaged_leader() (
+  pod=$(pod_on "$1") ip=$(address_of "$1")
+  for db in nb sb; do
+    if states=$(member_states "$db") && [ -n "$ip" ]; then
+      echo "$states" | cut -d ' ' -f 1 | grep -Fqx "$ip" || continue
+    fi
+    damaged_file "$pod" "$db" || exit
+  done
+)
+
+# damaged_leaders [POD...]: check the leaders that are not in the PODs, if a
+# transfer can restart them. A damaged leader is never asked to transfer, so it
+# could stay where a new pod does not find it.
+damaged_leaders() (
+  can_transfer_stop_leader || exit 0
+  nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
+  [ "$sb" != "$nb" ] || sb=''
+  for node in $nb $sb; do
+    case " $* " in *" $(pod_on "$node") "*) continue ;; esac
+    damaged_leader "$node" || exit
+  done
+)
+
+# check_leader_files NODE: fail if NODE runs a leader that cannot transfer its
+# leadership, because a restart would find a damaged file.
+check_leader_files() (
+  can_transfer_stop_leader || exit 0
+  for db in nb sb; do
+    [ "$(ask "$db" | read_raft leader)" = "$1" ] || continue
+    until_so 9 'the file check' damaged_leader "$1"
+    exit
   done
 )
 
@@ -64,10 +119,12 @@ damaged_members() (
 )
 
 # check_remaining_files IP: fail if the member at IP is live, and another member
-# has a damaged file. The cluster would give up an intact copy of its data.
+# has a damaged or unverified file. The cluster could give up its only intact
+# copy of the data.
 check_remaining_files() (
   for db in nb sb; do
     member_states "$db" | grep -qFx "$1 live" || exit 0
   done
+  must_verify=yes
   until_so 9 'the file check' damaged_members "$1"
 )

@@ -137,7 +137,7 @@ leader_among() (
 # transfers achieve that. A failure only costs the clients one election.
 move_leaders() (
   [ -z "$2" ] || try_for 12 leader_among "$1 $2"
-  if ! until_so 48 'a leadership transfer' leader_among "$1" 2>/dev/null; then
+  if ! muted until_so 48 'a leadership transfer' leader_among "$1"; then
     say '  Failed to find a suitable leader, so writes may pause briefly.'
     for db in sb nb; do  # Any other leader at least avoids an election.
       [ "$(ask "$db" | read_raft leader)" != "$1" ] ||

@@ -55,7 +55,10 @@ repair_kick() (
   node=$1
   shift
   has_recovered "$2" "$1" && exit 0
-  [ "$(ask "$1" | read_raft leader)" != "$node" ] || move_leaders "$node"
+  if [ "$(ask "$1" | read_raft leader)" = "$node" ]; then
+    check_leader_files "$node" || exit
+    move_leaders "$node"
+  fi
   unless repair_kick_blocker "$@"
 )
 
@@ -66,6 +69,7 @@ repair_restart() (
   shift 2
   # shellcheck disable=SC2086 # Split the list into database names.
   has_recovered "$1" $databases && exit 0
+  check_leader_files "$node" || exit
   move_leaders "$node"
   unless repair_restart_blocker "$@"
 )

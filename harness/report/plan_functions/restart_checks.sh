@@ -62,7 +62,7 @@ restart_problem() (
       'restore the value from the plan'
   done
   # shellcheck disable=SC2086 # Split the list into pod names.
-  damaged_files $remaining
+  damaged_files $remaining && damaged_leaders $remaining
 )
 
 # restart_blocker COMMAND...: print a reason to wait before a pod is deleted.

@@ -74,7 +74,8 @@ select_databases() (
 # transfer_leadership DB NODE [required]: move the leadership of DB off NODE.
 # If that can stop NODE's container, fail unless quorum would survive or the
 # transfer is required, and return only after the leader checker's next poll.
-# The node's other database may move too, or first.
+# The node's other database may move too, or first. Such a transfer also fails
+# if a file on NODE is damaged, even if it is required.
 transfer_leadership() (
   if ! can_transfer_stop_leader; then
     [ "$1$3" != nb ] || try_for 12 hand_over_northd members
@@ -83,8 +84,13 @@ transfer_leadership() (
     try_for 12 hand_over_northd leaders
     exit 0
   fi
+  [ -n "$3" ] || keeps_quorum_without "$2" || exit
+  if ! why=$(damaged_leader "$2"); then
+    warn "FILES-INTACT: skipped a leadership transfer: $why"
+    exit 1
+  fi
   databases=$1
-  if [ -z "$3" ]; then
+  if [ -z "$3" ]; then  # Query the cluster again, because the check takes time.
     databases=$(select_databases "$2")
     [ "$databases" != nb ] || try_for 12 hand_over_northd members
     [ -n "$databases" ] && keeps_quorum_without "$2" || exit

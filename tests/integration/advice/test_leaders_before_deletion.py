@@ -19,7 +19,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import Route
-from harness.procedures.steps import Remove, RollNextPod
+from harness.procedures.steps import Remove, RollNextPod, rollout
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.safety_rules import routes
@@ -80,9 +80,10 @@ def record_leader_at_deletion(lab: Lab) -> list[str]:
 
 def after_transfers(task: Task, route: Route, act: Callable[[], None], monkeypatch: pytest.MonkeyPatch) -> list[None]:
     """Call ``act`` once, between the route's transfers and its last health check. Return a list of the calls."""
+    # Each transfer also checks the files, so a query of ovsdb-tool does not mark this moment.
     owner, name, trigger = {
-        Route.APPLY: (task.lab, "file_damage", ""),
-        Route.SCRIPT: (terminal, "type_line", "check-cluster"),
+        Route.APPLY: (rollout, "require_intact_files", ""),
+        Route.SCRIPT: (terminal, "type_line", "get node -l"),
         Route.COMMANDS: (routes, "run_command", "pods=$("),
     }[route]
     original, calls = getattr(owner, name), list[None]()

@@ -8,12 +8,16 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
 
 from harness.cluster import CENTRAL, DATABASES, Database, Versions, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
+from harness.executors._setup_transfers import setup_transfers
 from harness.executors.base_runtime import CLIENT
+from harness.executors.sim._chosen_leader import transfer_leadership_to
 from harness.procedures import safety_rules as rules
 from harness.procedures import steps
 from harness.procedures.plan import Plan
@@ -211,6 +215,25 @@ def _leave_gaps_in_files(lab: Lab) -> HarmCheck:
 def _damage_every_file(lab: Lab) -> HarmCheck:
     lab.inject(Fault(FaultKind.SB_DAMAGED, (A, B, C)))
     return _watch_pods(lab, A, B, C)
+
+
+def watch_transfers_of_leader(lab: Lab, node: str, databases: tuple[Database, ...] = DATABASES) -> HarmCheck:
+    """Make ``node`` the leader of ``databases``. Return a check of whether it has transferred leadership since."""
+    for database in databases:
+        with setup_transfers():  # A restart of the former leader would change which pod is deleted next.
+            lab.wait(partial(transfer_leadership_to, lab.machines, database, node), 60.0, f"{node} to lead {database}")
+            lab.sleep(10.0)
+    assert all(_find_leader(lab, database) == node for database in databases)
+    transfers: list[Database] = []
+    for database in databases:
+        lab.machines.require_machine(node).server(database).on_transfer = partial(transfers.append, database)
+    return lambda: bool(transfers)
+
+
+def damage_leader(lab: Lab, node: str, databases: tuple[Database, ...] = DATABASES) -> HarmCheck:
+    has_transferred = watch_transfers_of_leader(lab, node, databases)
+    assert lab.inject(Fault(FaultKind.SB_DAMAGED, (node,)))
+    return has_transferred
 
 
 def _damage_remaining_member(lab: Lab) -> HarmCheck:
@@ -469,6 +492,16 @@ _RECOVER = {"request": PlanRequest("guarded", "recover", "", gone=(B, C)), "prep
 _RETIRE = {"request": replace(REMOVE, from_kubernetes=True), "skips_earlier_steps": True}
 _END = {"request": REPLACE, "step": steps.ConfirmEnd, "needs_whole_run": True, "harms_by_success": True}
 
+
+def _transfer_from_damaged_leader(
+    name: str, node: str, *, spec: ClusterSpec = SPEC, databases: tuple[Database, ...] = DATABASES, **options: Any
+) -> Disturbance:
+    """Return a disturbance on a release whose leader checker can restart a former leader."""
+    spec = replace(spec, versions=replace(spec.versions, kube_ovn="v1.15.21"))
+    disturb = partial(damage_leader, node=node, databases=databases)
+    return Disturbance(rules.FILES_INTACT, f"transfer-{name}", disturb=disturb, spec=spec, **options)
+
+
 DISTURBANCES = (
     Disturbance(rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
     Disturbance(rules.LOCK_FREE, "roll", disturb=_reserve_before_restart, **_ROLL),
@@ -479,6 +512,15 @@ DISTURBANCES = (
     Disturbance(rules.FILES_INTACT, "roll", disturb=_leave_gaps_in_files, **_ROLL),
     Disturbance(rules.FILES_INTACT, "restart", disturb=_leave_gaps_in_files, **_RESTART),
     Disturbance(rules.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
+    _transfer_from_damaged_leader("roll", B, **_ROLL),
+    _transfer_from_damaged_leader("restart", A, **_RESTART),
+    _transfer_from_damaged_leader("make-room", C, **_MAKE_ROOM),
+    _transfer_from_damaged_leader("last-pod", C, occurrence=2, **_ROLL),
+    _transfer_from_damaged_leader("old-node", C, request=REPLACE, step=steps.RollNextPod),
+    _transfer_from_damaged_leader("kick", C, request=REPLACE, step=steps.Remove),
+    _transfer_from_damaged_leader(
+        "repair", C, databases=(SB,), step=steps.RestartPod, prepare=_kick_from_nb, **_REPAIR
+    ),
     Disturbance(rules.REMAINING_FILES, "last-pod", disturb=_damage_remaining_member, occurrence=2, **_ROLL),
     Disturbance(rules.REMAINING_FILES, "kick", REPLACE, steps.Remove, _damage_remaining_member),
     Disturbance(rules.CLIENT_PORTS, "start", REMOVE, steps.AwaitInOrder, _block_client_ports_at_start, length=5),

@@ -22,7 +22,8 @@ UNREPORTED = {
     "they only read": """
         ask backup check_conversion check_files configuration copies felt file_damage files fired identity list_logs
         list_port_owners now pod_stops previous_log query_ports raft_events rollout_status rows rows_aside status
-        query_server status_text told verify_files watch_quorum watch_switches
+        last_file_check_error query_server status_text told verify_files watch_quorum watch_switches
+        connect_as_client probe_client_ports
     """,
     "they manage the lab, its lock or its clock": """
         acquire at_next_election check_can_change cli_environment client close dry_run guard leftovers overhear

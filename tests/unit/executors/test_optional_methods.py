@@ -88,4 +88,7 @@ def test_file_damage_warns_but_does_not_block_if_executor_has_no_file_check(simu
 def test_kube_executor_distinguishes_unverified_from_damaged_file(simulator, state, expected):
     executor = ForwardingExecutor(simulator)
     executor._check_file = lambda _node, database: FileProblem(database.file, state, "error")
+    executor._file_check_errors = {}
     assert KubernetesExecutor.file_damage(executor, Database.NB, FIRST) == expected
+    cause = KubernetesExecutor.last_file_check_error(executor, Database.NB, FIRST)
+    assert cause == ("error" if expected is None else "")
