@@ -92,13 +92,7 @@ def check_end_state(
     An unfinished run only has to satisfy the safety properties. Lost rows are only checked if there is a client
     ``history``. ``defers_ovs_restart`` is needed only if ``plan`` does not contain the steps that ran.
     """
-    with contextlib.suppress(WaitTimeout):
-        # Followers apply the last rows shortly after the leader acknowledges them.
-        executor.wait(
-            lambda: history is None or not [*violations(_read_end_state(executor, plan, history), (NoLostWrite,))],
-            executor.timing.election,
-            "followers to catch up",
-        )
+    _wait_for_followers(executor, plan, history)
     port_probes = probe_until_open(executor) if finished else ()
     end = replace(_read_end_state(executor, plan, history), before=before, port_probes=port_probes)
     end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
@@ -122,6 +116,16 @@ def check_end_state(
         unfinished_change=change,
         unchecked_ports=describe_unchecked_ports(end.view, end.port_probes),
     )
+
+
+def _wait_for_followers(executor: LabExecutor, plan: Plan, history: History | None) -> None:
+    """Wait until the followers have applied the last rows, which happens shortly after the leader acknowledges them."""
+    with contextlib.suppress(WaitTimeout):
+        executor.wait(
+            lambda: history is None or not [*violations(_read_end_state(executor, plan, history), (NoLostWrite,))],
+            executor.timing.election,
+            "followers to catch up",
+        )
 
 
 def _find_unfinished_change(plan: Plan) -> UnfinishedChange | None:

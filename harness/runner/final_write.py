@@ -9,6 +9,7 @@ from harness.cluster._timeouts import extend_timeout
 from harness.cluster.client_history import Client
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants.liveness import WRITE_RECOVERY_SECONDS
+from harness.runner.write_probe import WriteProbe
 
 _SCALED_TIMEOUT = 900.0
 """The timeout on real servers in scaled time. The time scale does not shorten ovn-northd's pauses of up to 8 s."""
@@ -24,6 +25,8 @@ def await_write(executor: LabExecutor, client: Client, since: float) -> None:
         history = client.history()
         return not history.is_measured or all(history.last_acknowledgement(db) >= since for db in DATABASES)
 
+    if isinstance(client, WriteProbe):
+        client.write_now()
     if has_arrived():
         return
     view = executor.view()

@@ -114,6 +114,7 @@ class WriteProbe(ExecutorWrapper):
         self._view: ClusterView | None = None
         self._writes: dict[Database, list[Write]] = {database: [] for database in DATABASES}
         self._pod_index = dict.fromkeys(DATABASES, 0)
+        self._writer_locks = {database: threading.Lock() for database in DATABASES}
         self._has_written = False
         self._started = 0.0
         self._stopped: float | None = None
@@ -155,6 +156,19 @@ class WriteProbe(ExecutorWrapper):
         for database in DATABASES:
             self._threads.append(threading.Thread(target=self._write, args=(database, interval), daemon=True))
             self._threads[-1].start()
+
+    def write_now(self) -> None:
+        """Try one write to each database without waiting for the end of the pause, which can last minutes.
+
+        A failed attempt is not recorded, because the regular writer retries the same value.
+        """
+        for database, lock in self._writer_locks.items():
+            if not lock.acquire(timeout=_EXEC_TIMEOUT):
+                continue  # The regular writer is retrying a stalled write.
+            try:
+                self._try_write(database)
+            finally:
+                lock.release()
 
     def stop(self) -> History:
         self._stop_requested.set()
@@ -205,11 +219,21 @@ class WriteProbe(ExecutorWrapper):
     def _write(self, database: Database, interval: float) -> None:
         """Increment the counter until the probe stops."""
         while not self._stop_requested.is_set() and not self._failure:
-            self._write_next(database)
+            with self._writer_locks[database]:
+                self._write_next(database)
             if not self._failure:
                 self._stop_requested.wait(interval)
         if self._failure:
             self._writes[database].clear()
+
+    def _try_write(self, database: Database) -> None:
+        writes, pods = self._writes[database], [*self._pods(database).values()]
+        if self._failure or not pods or not self._has_lock():
+            return
+        row, started = str(len(writes) + 1), self.now()
+        seconds = self._attempt_with_fallback(database, pods, row)
+        if seconds is not None:
+            writes.append(Write(database, row, started, started + seconds))
 
     def _write_next(self, database: Database) -> None:
         """Write the counter's next value, trying the members in turn until one succeeds, and record the write.

@@ -22,6 +22,7 @@ from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.report.run_outcome import client_lines
 from harness.runner import write_probe as cluster_writes
+from harness.runner.final_write import await_write
 from harness.runner.write_probe import PodCommandRunner, WriteProbe
 from tests.support.cli import OLD_NODE, error_message
 from tests.support.messages import mentions
@@ -199,10 +200,21 @@ def test_probe_does_not_write_without_lock() -> None:
 
     writes = WriteProbe(lab, "kube-1", lambda *command: calls.append(command) or Reply(0, ""), refuse)
     writes.start()
+    writes.write_now()
     assert writes.stop().acknowledged(Database.NB) == ()
     assert writes.remove_key() == []
     assert [arguments for _, arguments, _ in calls if "transact" in arguments] == []
     lab.close()
+
+
+@pytest.mark.parametrize(("reply", "rows"), [(Reply(0, "[{}]"), ("1",)), (Reply(1, "timed out"), ())])
+def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[str, ...]) -> None:
+    """The probe's threads are not started, as if they were in a long pause."""
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        probe, started = WriteProbe(lab, "kube-1", lambda *_: reply, lambda: None), lab.now()
+        await_write(lab, probe, since=started)
+        assert [probe.history().acknowledged(database) for database in DATABASES] == [rows, rows]
+        assert (lab.now() == started) == reply.ok
 
 
 def test_probe_interval_grows_with_northd_loop_time(monkeypatch: pytest.MonkeyPatch) -> None:
