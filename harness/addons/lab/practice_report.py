@@ -29,7 +29,7 @@ _READ_ONLY_COMMAND_PATTERN = re.compile(
     r"kubectl ((-[^\s=]+=\S*|-[^\s=]+ \S+) )*"
     r"(get|describe|logs|events?|api-resources|version|explain|wait|top|auth|cluster-info|config"
     r"|diff|rollout (status|history)|ko (nb|sb) (status|dbstatus))\b"
-    r"|cluster/(status|cid|sid)|get-db-storage-status| (ls|cat) "
+    r"|cluster/(status|cid|sid)|get-db-storage-status| (ls|cat|list-dbs) "
     # collect.sh runs this check through a shell, and passes the command and the database as the last arguments.
     r"|-- ovsdb-tool check-cluster [\w/.]+(' [ns]b)?$"
 )

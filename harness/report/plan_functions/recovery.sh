@@ -13,6 +13,7 @@ running_pods() (
 # failed_execs REPLIES: print kubectl's errors for Ready nodes, unless they show
 # that the container has stopped. The server on such a node may be running.
 failed_execs() (
+  echo "$1" | grep -Eq '^(Error from server|error: )' || exit 0
   live=$(live_nodes) || query_failed "$live"
   stopped='container not found|container.*not running|CONTAINER_EXITED'
   echo "$1" | awk -v live="$live" '
