@@ -142,6 +142,7 @@ def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
         monkeypatch.setattr(final_write, "WRITE_RECOVERY_SECONDS", 10.0)
         options = ("--kubeconfig", str(tmp_path / "config"), "--context", KUBECONFIG_NAME, "--yes", "-o", "json")
         result = ovnswap("apply", "add", spec.node_names()[-1], *options, env=env)
+    assert result.stdout, result.stderr
     end = json.loads(result.stdout)["end"]
     assert (result.exit_code, end["inOrder"], end["problems"]) == (ExitCode.FAILED, False, [])
     (violation,) = end["violations"]

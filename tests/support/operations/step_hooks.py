@@ -8,7 +8,9 @@ def call_before_steps(monkeypatch, callback):
     run_step = Runner._run_step
 
     def run_after_callback(runner, number, step):
-        callback(number, len(runner._plan.steps), step.title)
+        # apply also runs the plan in the simulator, to estimate its duration.
+        if runner._executor.name == "kube":
+            callback(number, len(runner._plan.steps), step.title)
         run_step(runner, number, step)
 
     monkeypatch.setattr(Runner, "_run_step", run_after_callback)
