@@ -549,6 +549,7 @@ def _find_blocking_findings(view: ClusterView, node: Node, files: Files, down: t
         for finding in diagnosis.blocking_findings(view, (node.address,), files)
         if not ignored.issuperset(finding.check.hosts or ("",))
         or finding.condition is non_members.detect_last_copy
+        or (finding.condition is symptoms.file_check_failed and symptoms.can_repair_restart_leader(view, node.name))
         or (finding.check.forbids_all and finding.check.hosts != (node.address,))
     ]
 

@@ -5,13 +5,17 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from contextlib import closing
 from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness.cluster import DATABASES, Database, NodeFiles
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.operations.backend_adapter import lab  # noqa: F401
@@ -58,6 +62,18 @@ def test_status_reports_missing_file_and_its_repair_restores_it(operators, node,
     assert applied.exit_code == ExitCode.OK, applied.output
     assert database.file in operators.lab.files(node).names
     assert operators.type("status", "--exit-code").exit_code == ExitCode.OK
+
+
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_repair_is_refused_only_if_its_transfer_can_restart_leader_without_file(tmp_path, monkeypatch, is_leader):
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_16_2))) as cluster:
+        operators = Operators(cluster, tmp_path, monkeypatch)
+        leaders = {cluster.view().leader(database)[0] for database in DATABASES}
+        node = next(node for node in (A, B, C) if (node in leaders) == is_leader)
+        delete(cluster, node, NB.file)
+        (finding,) = select_findings(operators.type("status", "-o", "json"))
+        assert any("ovsdb-server/compact" in command for command in finding["commands"]) == is_leader
+        assert operators.type("plan", "repair", node).exit_code == (ExitCode.REFUSED if is_leader else ExitCode.OK)
 
 
 def test_status_accepts_member_without_saved_header(operators):

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster._missing_files import NOT_LISTED
+from harness.cluster._transfer_risk import can_transfer_stop_leader
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
@@ -43,7 +44,7 @@ def _check_file_command(view: ClusterView, database: Database, node: str) -> str
 def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report each running server whose file is missing, or was rejected by ovsdb-tool.
 
-    The finding blocks all plans except a repair of that member.
+    The finding blocks all plans except a repair that does not restart that member from its file.
     """
     why = "the server runs from memory, and cannot start from this file when its pod restarts"
     damaged = [report for report in view.reports if get_file_damage(report.status)]
@@ -63,8 +64,9 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
-        if not is_repairable or _is_needed_for_quorum(view, report_host(view, report)):
-            # A repair needs a quorum of other members with intact files.
+        # A repair needs a quorum of other members with intact files, and must not restart this member from its file.
+        is_needed = _is_needed_for_quorum(view, report_host(view, report))
+        if not is_repairable or is_needed or can_repair_restart_leader(view, node):
             compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
             finding = replace(
                 finding,
@@ -83,6 +85,12 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             databases=(database.value,),
             forbids_all=True,
         )
+
+
+def can_repair_restart_leader(view: ClusterView, node: str) -> bool:
+    """Check whether a repair of ``node`` would start with a leadership transfer that can restart its servers."""
+    is_leader = any(report.node == node and report.status and report.status.is_leader for report in view.reports)
+    return is_leader and can_transfer_stop_leader(view)
 
 
 def _is_needed_for_quorum(view: ClusterView, host: str) -> bool:
