@@ -13,6 +13,7 @@ from harness.addons.lab.machine_events import Infrastructure
 from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC0414
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
+from harness.cluster._missing_files import find_members_without_file, with_missing_files
 from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster._runs.symptom import with_symptom
@@ -25,6 +26,7 @@ from harness.invariants import CATALOGUE, Grade
 from harness.invariants.actions import OPERATOR, OperatorAction
 from harness.invariants.base import find_invariant_id
 from harness.procedures.plan import Plan
+from harness.procedures.steps.client_ports import add_port_probes
 from harness.report.status import IncompleteChange, build_status_report
 from harness.report.text import status_lines
 from harness.report.wording import format_margins
@@ -164,6 +166,11 @@ class PracticeSession:
         """Return the output lines of ``ovnswap lab status``."""
         with self._lock:
             view = self._monitored.view()
+            # On real servers, each blocked port would freeze the lab until its connection times out.
+            if self._cluster.name == "sim":
+                view = add_port_probes(self._cluster, view)
+        files = {node.name: self._cluster.files(node.name) for node in view.nodes}
+        view = with_missing_files(view, find_members_without_file(view, files))
         history = self._client.history()
         last = {db: ([history.started, *history.acknowledgement_times(db)])[-1] for db in DATABASES}
         writes = ", ".join(f"{db} {history.stopped - at:.0f} s ago" for db, at in last.items())
@@ -171,9 +178,7 @@ class PracticeSession:
         if record is not None and record.state == run_record.RUNNING:
             seen = clean(f"{record.words}, by {record.who}" + f", at step {record.step}" * bool(record.step))
             change = IncompleteChange(seen, "wait for the run to finish, or if it has died: ovnswap status", live=True)
-        lines = status_lines(
-            build_status_report(view, {node.name: self._cluster.files(node.name) for node in view.nodes}, change)
-        )
+        lines = status_lines(build_status_report(view, files, change))
         tolerance = f"server failures that nb/sb can tolerate: {format_margins(self._margins)}"
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {tolerance}"]}
 

@@ -218,8 +218,9 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
     """Inject a fault into the running lab.
 
     KIND is crash, node-down, node-up, pause, partition, clients-only, kubelet-stop, kubelet-start or another fault
-    type. `heal` ends all network faults. `clear` (or `mend`) ends the slow-start, readiness, full-disk, slow-disk and
-    lost-sync faults of the given nodes.
+    type. clients-only blocks ports 6641 and 6642, and nb-only and sb-only block one Raft port each. `heal` ends all
+    network faults. `clear` (or `mend`) ends the slow-start, readiness, full-disk, slow-disk and lost-sync faults of the
+    given nodes.
     """
     with block_signals():
         from harness.addons.lab import client as remote

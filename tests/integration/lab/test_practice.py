@@ -148,6 +148,24 @@ def test_lab_client_can_query_status_and_inject_faults(lab: Lab) -> None:
         remote.send_request(folder, "fault", {"fault": "x"})
 
 
+def test_lab_status_is_not_positive_while_file_is_missing_or_port_is_blocked(lab: Lab) -> None:
+    node = "kube-ovn-control-plane2"
+    practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
+
+    def is_safe() -> bool:
+        return lab.server.call_between_requests(practice.status)["lines"][0].startswith("safe to work")
+
+    pod = lab.server.call_between_requests(lab.cluster.view).central_pod(node).name
+    in_pod = f"kubectl -n kube-system exec {pod} -c ovn-central --"
+    assert lab.type(f"{in_pod} rm /etc/ovn/ovnnb_db.db").returncode == 0
+    assert not is_safe()
+    compact = "ovn-appctl -t /var/run/ovn/ovnnb_db.ctl ovsdb-server/compact OVN_Northbound"
+    assert lab.type(f"{in_pod} {compact}").returncode == 0
+    assert is_safe()
+    lab.server.call_between_requests(lambda: practice.inject_fault({"fault": "clients-only", "nodes": [node]}))
+    assert not is_safe()
+
+
 def test_lab_status_shows_recorded_run(lab: Lab) -> None:
     runs = run_record.dump([run_record.RunRecord("1", "remove", "m2", who="ann", step="27/31 OVN_DB_IPS of ovs-ovn")])
     metadata = {"name": "ovnswap", "namespace": "kube-system", "annotations": {"ovnswap/runs": runs}}

@@ -363,7 +363,7 @@ class OvnTools:
             "cluster/failure-test": server.transfer_leadership,
             "cluster/kick": lambda: server.kick(rest[1]),
             "cluster/leave": server.leave,
-            "ovsdb-server/compact": server.compact,
+            "ovsdb-server/compact": lambda: self._machine.compact(database),
         }
         reply = changes[verb]()
         return reply.code, reply.text
