@@ -92,7 +92,7 @@ def run(
             ).error
             seconds = lab.executor.now() - started
             if error is None:
-                _await_end_state(session, client)
+                _await_end_state(session, client, plan, reporter)
             if not isinstance(error, Interrupted):
                 audit.record_statuses("after", recorder.view)
         except OvnswapError as failed:  # The client failed to start, or the final poll failed.
@@ -127,13 +127,18 @@ def run(
     )
 
 
-def _await_end_state(session: MonitoredExecutor, client: Client | None) -> None:
+def _await_end_state(session: MonitoredExecutor, client: Client | None, plan: Plan, reporter: Reporter) -> None:
     """After the last step, wait until the cluster is healthy and a further write of ``client`` has arrived."""
     finished = session.now()
     session.ended("done")
     wait_until_settled(session)
+
+    def report(text: str) -> None:
+        if plan.steps:
+            reporter(Progress("note", len(plan.steps), len(plan.steps), plan.steps[-1], session.now(), text))
+
     if client is not None:
-        await_write(session, client, since=finished)
+        await_write(session, client, since=finished, on_wait=report)
 
 
 def _find_lowest_tolerance(session: MonitoredExecutor) -> dict[str, int]:

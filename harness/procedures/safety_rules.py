@@ -108,16 +108,16 @@ REMAINING_FILES = SafetyRule(
     "A running member is stopped or kicked only if the files of the remaining members are intact.",
     (steps.RollNextPod, steps.Remove),
     apply="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
-    guide="Shows the check of the printed commands, or makes it if it runs the step.",
+    guide="Prints the check with the commands. If guide runs the step itself, it also runs the check.",
     script="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
     commands="Run ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
 )
 CLIENT_PORTS = SafetyRule(
     "CLIENT-PORTS",
-    "A change starts, stops a running member or ends only if clients can connect to every member that remains.",
+    "Clients can connect to every remaining member before a change, before a running member stops, and at the end.",
     (steps.AwaitInOrder, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
     apply="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
-    guide="Shows the check of the printed commands, or makes it if it runs the step.",
+    guide="Prints the check with the commands. If guide runs the step itself, it also runs the check.",
     script="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
     commands="Connect to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
 )

@@ -10,7 +10,7 @@ from itertools import groupby
 from typing import Any
 
 from harness.cluster.event_tags import AttemptEvent, is_step_start
-from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.invariants._damage import Damage, rate_damage
 from harness.procedures.plan import API_VERSION
@@ -161,7 +161,15 @@ def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str
 
 
 def _count_first_round(rehearsal: Rehearsal) -> int:
-    return rehearsal.cells // max(1, len(rehearsal.troubles)) * len(fault_catalogue.FAULTS)
+    """Return the number of runs that try every fault type at every step, or 0 if ``rehearsal`` does not show it."""
+    # A misconfiguration takes one run, and any other fault takes one for each step.
+    at_start = [fault.name for fault in fault_catalogue.MISCONFIGURATIONS]
+    at_each_step = [name for name in rehearsal.troubles if name not in at_start]
+    if not at_each_step:
+        return 0
+    has_new_node = rehearsal.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE)
+    steps = (rehearsal.cells - len(rehearsal.troubles)) // len(at_each_step) + 1
+    return steps * len(fault_catalogue.FAULTS) + (len(at_start) if has_new_node else 0)
 
 
 def _command_for_first_round(rehearsal: Rehearsal) -> str:
@@ -172,8 +180,8 @@ def _command_for_first_round(rehearsal: Rehearsal) -> str:
             next(tokens, None)
         else:
             arguments.append(argument)
-    if not rehearsal.pairs:
-        arguments += ["--runs", str(_count_first_round(rehearsal))]
+    if not rehearsal.pairs and (runs := _count_first_round(rehearsal)):
+        arguments += ["--runs", str(runs)]
     return (
         shlex.join(arguments) if rehearsal.options.command_line else f"rerun with {shlex.join(arguments) or 'no limit'}"
     )
@@ -286,7 +294,8 @@ def _suggest_next_command(rehearsal: Rehearsal) -> str:
         return "next: use -v for details, or --report DIR for an HTML report"
     if len(line := f"next: {_command_for_first_round(rehearsal)}") <= WIDTH:
         return line
-    runs = "without --runs" if rehearsal.pairs else f"with --runs {_count_first_round(rehearsal)}"
+    count = 0 if rehearsal.pairs else _count_first_round(rehearsal)
+    runs = f"with --runs {count}" if count else "without --runs"
     return f"next: rerun {runs}, and without --time-budget or --faults"
 
 
@@ -325,6 +334,8 @@ def describe_gaps(rehearsal: Rehearsal) -> str:
     A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
     """
     if unselected := [name for name in fault_catalogue.FAULTS if name not in rehearsal.troubles]:
+        if len(unselected) == len(fault_catalogue.FAULTS):
+            return f"the {len(unselected)} fault types that apply at each step were not selected"
         return f"{len(unselected)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
     if steps := rehearsal.untested_steps:
         is_every_step = len(steps) == len(rehearsal.changing)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 
 from harness.cluster import DATABASES
@@ -15,10 +16,13 @@ _SCALED_TIMEOUT = 900.0
 """The timeout on real servers in scaled time. The time scale does not shorten ovn-northd's pauses of up to 8 s."""
 
 
-def await_write(executor: LabExecutor, client: Client, since: float) -> None:
+def await_write(
+    executor: LabExecutor, client: Client, since: float, *, on_wait: Callable[[str], None] = lambda _text: None
+) -> None:
     """Wait until nb and sb have each acknowledged a write of ``client`` at or after the time ``since``.
 
     The timeout is long enough for the property L1 to report a write that never arrives, so it is not an error here.
+    ``on_wait`` receives a message if the probe of a real cluster fails at its first attempt.
     """
 
     def has_arrived() -> bool:
@@ -32,5 +36,8 @@ def await_write(executor: LabExecutor, client: Client, since: float) -> None:
     view = executor.view()
     size = max(view.file_bytes(database) or 0 for database in DATABASES)
     timeout = _SCALED_TIMEOUT if executor.name == "ovsdb" else extend_timeout(2 * WRITE_RECOVERY_SECONDS, size)
+    timeout += client.history().pause
+    if isinstance(client, WriteProbe):
+        on_wait(f"all steps are done; waiting up to {timeout:.0f} s for a write to reach nb and sb")
     with suppress(WaitTimeout):
-        executor.wait(has_arrived, timeout + client.history().pause, "a write to reach nb and sb")
+        executor.wait(has_arrived, timeout, "a write to reach nb and sb")

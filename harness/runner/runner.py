@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -364,6 +364,7 @@ class Runner:
         if (problem := self._port_guard.check(step, view, is_first_change=is_first_change)) is not None:
             if self._has_changed_cluster:
                 self._port_guard.move_leaders(view)
+                problem = replace(problem, todo=f"{problem.todo}. Do so soon, because that member can still be elected")
             return problem, view
         if self._executor.now() - started > self._executor.timing.poll:  # A member may have failed in the meantime.
             view = self._executor.view()

@@ -212,9 +212,10 @@ def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[
     """The probe's threads are not started, as if they were in a long pause."""
     with closing(executors.create("sim", ClusterSpec())) as lab:
         probe, started = WriteProbe(lab, "kube-1", lambda *_: reply, lambda: None), lab.now()
-        await_write(lab, probe, since=started)
+        messages: list[str] = []
+        await_write(lab, probe, since=started, on_wait=messages.append)
         assert [probe.history().acknowledged(database) for database in DATABASES] == [rows, rows]
-        assert (lab.now() == started) == reply.ok
+        assert (lab.now() == started) == (not messages) == reply.ok
 
 
 def test_probe_interval_grows_with_northd_loop_time(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -27,9 +27,9 @@ def use_synchronous_probe(operators, monkeypatch):
     """Make ``apply`` send its probe's transactions to the simulated servers of ``operators``."""
     await_write = execution.await_write
 
-    def write_while_waiting(executor, client, since):
+    def write_while_waiting(executor, client, since, **options):
         client.is_writing = True
-        await_write(executor, client, since)
+        await_write(executor, client, since, **options)
         client.is_writing = False
 
     operators.emulates_probe = False
