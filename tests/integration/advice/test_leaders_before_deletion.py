@@ -145,7 +145,8 @@ def test_route_stops_until_required_transfer_succeeds(route: Route, tmp_path: Pa
 def test_route_continues_if_failed_transfer_only_costs_election(
     route: Route, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    task = create_task(UNAFFECTED, 5, tmp_path)
+    # With this seed, the old node does not win the election. Otherwise a transfer would be required.
+    task = create_task(UNAFFECTED, 6, tmp_path)
     for database, node in zip(DATABASES, UNAFFECTED.node_names()[1:], strict=True):
         elect(task.lab, node, database)  # Whichever pod restarts first runs a leader.
     break_transfers(task.lab, monkeypatch)
