@@ -49,7 +49,7 @@ def observe_until(disturb):
     return run.outcome
 
 
-def cut_off_client(lab):
+def block_client(lab):
     for database in DATABASES:
         lab.machines.cut([(machine.name, CLIENT) for machine in lab.machines], database.client_port)
 
@@ -58,7 +58,7 @@ def block_follower(lab):
     assert lab.inject(Fault(FaultKind.CLIENT_CUT, (lab.spec.node_names()[2],)))
 
 
-@pytest.mark.parametrize("disturb", [cut_off_client, block_follower])
+@pytest.mark.parametrize("disturb", [block_client, block_follower])
 def test_scenario_fails_if_clients_cannot_write_at_end(disturb):
     outcome = observe_until(disturb)
     scenario.assert_violates(outcome, "L1")
@@ -67,10 +67,10 @@ def test_scenario_fails_if_clients_cannot_write_at_end(disturb):
 
 
 def test_scenario_passes_if_writes_resume_soon_after_end():
-    def cut_off_briefly(lab):
-        cut_off_client(lab)
+    def block_briefly(lab):
+        block_client(lab)
         lab.kube.clock.call_later(40.0, lab.machines.heal)
 
-    outcome = observe_until(cut_off_briefly)
+    outcome = observe_until(block_briefly)
     scenario.assert_end(outcome)
     assert outcome.stall() > 30
