@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from harness.cluster import ClusterView
 from harness.cluster.client_ports import problems
+from harness.cluster.client_ports.probes import PortState
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -31,4 +32,6 @@ def detect_unchecked_ports(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if a connection attempt could not be made."""
     if seen := problems.describe_unchecked_ports(view, view.port_probes):
         why = "if a firewall blocks these ports, writes stop whenever that member is elected"
-        yield Observation(seen, why, problems.MANUAL_CHECK)
+        unknown = (probe for probe in view.port_probes if probe.state is PortState.UNKNOWN)
+        evidence = dict.fromkeys(f"port check from {view.name_at(probe.source)}: {probe.error}" for probe in unknown)
+        yield Observation(seen, why, problems.MANUAL_CHECK, evidence=tuple(evidence))
