@@ -59,6 +59,8 @@ def respond_as_healthy_cluster(*unreachable_pods: int, storage: str = "ok") -> C
         if number in unreachable_pods:
             socket.fail("error dialing backend: remote error: tls: internal error")
             return
+        if any("ls -1A" in word for word in command):
+            socket.send(1, "".join(f"{database.file}\n" for database in DATABASES).encode())
         for database in DATABASES:
             if database.schema in command:
                 text = _render_status(view.report(database, names_of(3)[number - 1]).status)

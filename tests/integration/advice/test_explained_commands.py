@@ -25,7 +25,12 @@ READ_ONLY = re.compile(
     r"kubectl (?:get|describe|logs|wait|rollout status|ko [ns]b status)\b"
     r"|ovsdb-tool (?:check-cluster|db-is-clustered)\b|ovsdb-client backup "
 )
+COMPACTION = (
+    "kubectl exec -n kube-system POD -c ovn-central -- "
+    "ovn-appctl -t /var/run/ovn/ovnsb_db.ctl ovsdb-server/compact OVN_Southbound"
+)
 EXECUTED = {
+    ("FILES-INTACT", COMPACTION): "test_compaction_rewrites_deleted_file",
     ("empty-nb", "kubectl rollout restart deployment/kube-ovn-controller -n kube-system"): (
         "test_restart_replaces_only_controller_pods"
     ),
@@ -67,6 +72,15 @@ def test_every_explained_change_is_executed_by_test() -> None:
     assert {pair for pair in found if not READ_ONLY.match(pair[1])} == {*EXECUTED, *INCOMPLETE}
     sources = "".join(path.read_text() for path in (ROOT / "tests/integration").glob("*/test_*_commands.py"))
     assert [name for name in EXECUTED.values() if f"\ndef {name}(" not in sources] == []
+
+
+def test_compaction_rewrites_deleted_file(environment: CliEnvironment) -> None:
+    lab = environment.lab
+    pod = lab.view().pods_of("ovn-central")[0]
+    assert lab.remove_directory(pod.node, ("ovnsb_db.db",)).ok
+    assert "ovnsb_db.db" not in lab.files(pod.node).names
+    assert run_command(lab, COMPACTION.replace("POD", pod.name)).code == 0
+    assert "ovnsb_db.db" in lab.files(pod.node).names
 
 
 def test_restart_replaces_only_controller_pods(environment: CliEnvironment) -> None:

@@ -20,8 +20,9 @@ from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import DATABASES, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import ExitCode, NothingToDo, StepFailed
+from harness.errors import ExitCode, NothingToDo, Refused, StepFailed
 from harness.executors.sim._chosen_leader import transfer_leadership_to
+from harness.procedures.diagnosis.conditions import symptoms
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import Route
 from harness.procedures.steps import Remove, RemoveStale, RollNextPod, Step
@@ -161,7 +162,11 @@ def test_printed_compaction_makes_repair_of_damaged_leader_unnecessary(
 ) -> None:
     operators, has_transferred = Operators(lab, tmp_path, monkeypatch), elect_member_with_gap(lab, OLD)
     command = ("apply", "repair", OLD, *REPLACE[-2:])
-    run_quoted_commands(lab, error_of(operators.type(*command), StepFailed).todo)
+    error_of(operators.type(*command), Refused)
+    checks = json.loads(operators.type("plan", "repair", OLD, "-o", "json").stdout)["checks"]
+    commands = [line for check in checks if check["id"] == "file-check-failed" for line in check["commands"]]
+    assert commands
+    assert all(run_command(lab, line).code == 0 for line in commands if "compact" in line)
     error_of(operators.type(*command), NothingToDo)
     assert not has_transferred()
     assert not any(lab.file_damage(database, OLD) for database in DATABASES)
@@ -189,7 +194,9 @@ def test_repair_does_not_make_damaged_leader_transfer(
     read_view = lab.view
     monkeypatch.setattr(lab, "view", lambda: add_file_damage(lab, read_view()))
     view = lab.view()
-    plan = build_plan(PlanRequest("guarded", "repair", OLD), view, lab.files)
+    with monkeypatch.context() as patch:  # Get the plan that is allowed if the member is elected only afterwards.
+        patch.setattr(symptoms, "can_repair_restart_leader", lambda *_: False)
+        plan = build_plan(PlanRequest("guarded", "repair", OLD), view, lab.files)
     number = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, RemoveStale))
     assert not OPERATORS[route](Task(lab, plan, view, range(number, number + 1), 300.0, tmp_path))
     assert not has_transferred()

@@ -43,7 +43,8 @@ def test_commands_accept_cluster_file_as_argument() -> None:
         result = ovnswap(*arguments)
         assert result.exit_code in (0, ExitCode.FAILED if arguments[0] == "lint" else 0), result.stderr
         assert "cluster.txt" in result.output
-        assumed = [line for line in result.output.splitlines() if "assumed:" in line]
+        # The file also predates the check of the client ports.
+        assumed = [line for line in result.output.splitlines() if "assumed:" in line and "connect" not in line]
         # This file predates OVN_VERSION_COMPATIBILITY in the script, so a lab has to assume that it is set.
         assert ["OVN_VERSION_COMPATIBILITY" in line for line in assumed] == [True] * (arguments[0] == "rehearse")
         assert not labeled(result.output, "skipped")

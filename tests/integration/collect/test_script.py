@@ -70,8 +70,8 @@ def test_script_finds_pods_if_template_has_extra_metadata(shell: str, restarted:
 
 def test_script_makes_few_read_only_kubectl_calls(kubectl: FakeKubectl) -> None:
     kubectl.collect("--context", "two words", "-n", "kube-system")
-    assert len(kubectl.calls) == 5 + 3 * 3, (
-        "expected calls: namespace, versions, workloads, nodes, pods, and each member's status and two files"
+    assert len(kubectl.calls) == 5 + 3 * 4, (
+        "expected calls: namespace, versions, workloads, nodes, pods, and each member's status, two files and ports"
     )
     assert all("--context=two words" in call for call in kubectl.calls)
     assert not [call for call in kubectl.calls if not {"get", "version", "exec"}.intersection(call)]

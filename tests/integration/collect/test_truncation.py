@@ -60,11 +60,17 @@ def list_cuts(text):
 
 
 def before_last_check(text):
+    text = without_port_checks(text)
     return text[: text.rindex("\n$ kubectl") + 1]
 
 
+def without_port_checks(text):
+    """Remove the checks of the client ports, which no release without end markers has written."""
+    return re.sub(r"(?m)^\$ .* list-dbs MEMBERS\n(from .*\n)*", "", text)
+
+
 def without_markers(text):
-    return text.replace(", with end marker", "").replace(END, "")
+    return without_port_checks(text).replace(", with end marker", "").replace(END, "")
 
 
 def backdate(text):

@@ -43,6 +43,7 @@ def read_evidence(
     installation = SimpleNamespace(namespace=view.namespace, container=CENTRAL)
     executor = SimpleNamespace(api=None, installation=installation, start_time=1.7e9)
     executor.query_ports = lambda *_: Reply(0, '[{"rows":[{}]}]')  # nb is not empty.
+    executor.probe_client_ports = lambda _nodes: ()
     return [check.id for check in findings(add_evidence(executor, view))], calls
 
 

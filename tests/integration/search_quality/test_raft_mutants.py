@@ -82,7 +82,7 @@ def test_search_finds_and_shrinks_raft_mutant(mutant: RaftMutant, monkeypatch: p
 
 def test_single_fault_reveals_that_deposed_leader_is_obeyed(monkeypatch: pytest.MonkeyPatch) -> None:
     """The search stops at its first failure, which may need two faults, although this one is enough."""
-    case = replace(REMOVE, hits=(PlannedFault.parse("8:before:partition@kube-ovn-control-plane"),))
+    case = replace(REMOVE, hits=(PlannedFault.parse("8:during:partition@kube-ovn-control-plane"),))
     assert not single_run.run(case).has_failed
     wrong.deposed_leader_is_obeyed(monkeypatch)
     assert violates("S1")(single_run.run(case))

@@ -46,6 +46,10 @@ def _exec_output(lab: LabExecutor, node: str, command: list[str]) -> str:
         return f"ovsdb-server (Open vSwitch) {lab.view().versions.ovs}.0\n"
     if "get-db-storage-status" in command[2]:
         return lab.status_text(next(db for db in DATABASES if db.schema in command), node).text + "status: ok\n"
+    if command[3:4] == ["client-ports"]:
+        source = lab.view().node(node).address
+        targets = (address for address in command[4:] if address != source)
+        return "".join(f"from {source} to {target} port {port}: open\n" for target in targets for port in (6641, 6642))
     if "tail -n" in command[2]:  # Each server log follows a heading, and has no warnings.
         return "".join(f"{heading}\n" for heading in re.findall(r"echo '(== \S+)'", command[2]))
     if "check-cluster" in command[2]:
