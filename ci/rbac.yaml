@@ -1,10 +1,11 @@
 # The minimum permissions that ovnswap needs:
 #
 #   ovnswap-observe   Read the state of the cluster.
-#   ovnswap-operate   Run a procedure.
+#   ovnswap-operate   Run a procedure, with `ovnswap apply` or from an exported script or runbook.
 #   ovnswap-clean     Create the pod that moves a node's database files aside, and the pod of `verify --canary`.
 #   ovnswap-logs      Optional: show the last log lines of a pod that keeps restarting.
 #   ovnswap-ports     Optional: compare the ports in nb with pods and subnets, in `verify` and after a restore or a recovery.
+#   ovnswap-retire    Optional: drain and delete a node, in an export of `remove --from-kubernetes`.
 #
 # If ovn-central runs in another namespace, such as cozy-kubeovn, change each `namespace: kube-system` below. Then run:
 #
@@ -69,6 +70,19 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create, update]
+  # Only the kubectl commands of an export need the following rules.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [watch]
+  - apiGroups: [apps]
+    resources: [deployments, daemonsets]
+    verbs: [watch]
+  - apiGroups: [apps]
+    resources: [deployments/scale]
+    verbs: [patch]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -157,3 +171,23 @@ metadata:
   name: ovnswap-ports
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ovnswap-ports}
 subjects: [{kind: ServiceAccount, name: ovnswap, namespace: kube-system}]
+---
+# This role has no binding, because it allows evicting any pod. To grant it:
+#   kubectl create clusterrolebinding ovnswap-retire --clusterrole ovnswap-retire --serviceaccount kube-system:ovnswap
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ovnswap-retire
+rules:
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [delete]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get, list]
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
+  - apiGroups: [apps]
+    resources: [daemonsets]
+    verbs: [get]

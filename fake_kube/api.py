@@ -364,10 +364,10 @@ class Api:
             return
         else:
             workload, template = workloads[name], item["spec"]["template"]
-            same = template is before["spec"]["template"]
-            workload.read(
-                item, workload.template if same else templates.parse_template(template, workload.first_template)
-            )
+            parsed = workload.template
+            if template is not before["spec"]["template"]:
+                parsed = workload.resolve_collision(templates.parse_template(template, workload.first_template))
+            workload.read(item, parsed)
             self.record_event("Updated", f"{name} to generation {workload.generation}")
         for watcher in self.watchers:
             watcher.workload_changed(workload, change)

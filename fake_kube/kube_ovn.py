@@ -125,7 +125,25 @@ def workloads(
     if not profile.has_ic_controller:
         del manifests[IC_CONTROLLER]
     chosen = {CENTRAL, OVS_DAEMONSET, CONTROLLER, *extra}
-    return [item for name, item in manifests.items() if name in chosen]
+    return [_add_init_containers(item, profile) for name, item in manifests.items() if name in chosen]
+
+
+def _add_init_containers(workload: Object, profile: KubeOvnProfile) -> Object:
+    """Add the init containers that both charts give ``workload``.
+
+    The model does not run them. They matter because ``kubectl set env`` also changes them, unless it names a container.
+    """
+    name, pod = workload["metadata"]["name"], workload["spec"]["template"]["spec"]
+    names = []
+    if profile.has_hostpath_init and name != OVS_DPDK:
+        names.append("hostpath-init")
+    if name == CNI:
+        names.append("install-cni")
+    shared = ("image", "imagePullPolicy", "terminationMessagePath", "terminationMessagePolicy")
+    fields = {key: pod["containers"][0][key] for key in shared}
+    if names:
+        pod["initContainers"] = [{"name": name, "command": ["true"], "resources": {}, **fields} for name in names]
+    return workload
 
 
 def render_chart(ips: str = "", image: str = "", directory: str = DATABASE_DIRECTORY) -> dict[str, Object]:
@@ -152,4 +170,4 @@ def auxiliary_workloads(profile: KubeOvnProfile, label: tuple[str, str] = MASTER
     pod["containers"][0]["env"] = [
         variable for variable in pod["containers"][0]["env"] if variable["name"] != "OVN_DB_IPS"
     ]
-    return manifests
+    return [_add_init_containers(item, profile) for item in manifests]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import uuid
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 from functools import lru_cache
@@ -122,11 +122,20 @@ class Template:
     They are part of ``digest``, so that changing them starts a rollout. The value is "" while they are the same as when
     the workload was created.
     """
+    init_containers: str = field(default="[]", repr=False)
+    """The init containers, as JSON."""
+    collisions: int = field(default=0, repr=False)
+    """The number of earlier templates of the workload that differ from this one only in their init containers.
+
+    This number is hashed instead of the init containers. A hash determines the names of the pods, and so their order,
+    which must stay the same in the replay of a run that was recorded without init containers.
+    """
     digest: str = field(init=False, repr=False, compare=False)
     """A stable substitute for pod-template-hash: ten characters from the alphabet that Kubernetes uses."""
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "digest", stable_name(repr(self) + self.more, 10))
+        suffix = f"/{self.collisions}" if self.collisions else ""
+        object.__setattr__(self, "digest", stable_name(repr(self) + self.more + suffix, 10))
 
 
 def stable_name(text: str, length: int) -> str:
@@ -304,7 +313,15 @@ class Workload:
         self.first_template = template
         self.observed_generation = 0
         self.status = WorkloadStatus()
-        self.read(item, template)
+        self._init_containers_by_digest: dict[str, list[str]] = {}
+        self.read(item, self.resolve_collision(template))
+
+    def resolve_collision(self, template: Template) -> Template:
+        """Return a newly parsed ``template`` with a hash that no other template of this workload has had."""
+        earlier = self._init_containers_by_digest.setdefault(template.digest, [])
+        if template.init_containers not in earlier:
+            earlier.append(template.init_containers)
+        return replace(template, collisions=earlier.index(template.init_containers))
 
     def read(self, item: Object, template: Template) -> None:
         """Refresh the attributes from ``item``, the latest version of the object, and from its parsed ``template``."""
@@ -442,6 +459,8 @@ def pod_status(pod: Pod) -> Object:
         return status | {"conditions": [_pod_condition("PodScheduled", False, created, "Unschedulable", text)]}
     since = format_timestamp(pod.ready_since) if pod.ready_since is not None else created
     unready_reason = () if pod.ready else ("ContainersNotReady", "containers with unready status")
+    if init_containers := pod.item["spec"].get("initContainers"):
+        status["initContainerStatuses"] = [_init_container_status(container, created) for container in init_containers]
     return {
         **status,
         "conditions": [
@@ -461,6 +480,19 @@ def pod_status(pod: Pod) -> Object:
 def _pod_condition(kind: str, is_true: bool, since: str, reason: str = "", message: str = "") -> Object:
     condition = {"type": kind, "status": str(is_true), "lastTransitionTime": since}
     return condition | ({"reason": reason, "message": message} if reason else {})
+
+
+def _init_container_status(container: Object, finished: str) -> Object:
+    """Build the status of an init container. In the model, it succeeds immediately."""
+    return {
+        "image": container.get("image", ""),
+        "imageID": container.get("image", ""),
+        "lastState": {},
+        "name": container["name"],
+        "ready": True,
+        "restartCount": 0,
+        "state": {"terminated": {"exitCode": 0, "reason": "Completed", "finishedAt": finished}},
+    }
 
 
 def _container_status(pod: Pod, container: Object) -> Object:

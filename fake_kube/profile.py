@@ -118,6 +118,7 @@ class KubeOvnProfile:
         health_checks_status: The health check reads ``cluster/status``. Otherwise, running processes are enough.
         checker_period: The default interval between the leader checker's polls, in seconds.
         always_compacts: The leader checker compacts both databases at every poll, regardless of ENABLE_COMPACT.
+        has_hostpath_init: The workloads have the init container ``hostpath-init``, except for ovs-ovn-dpdk.
     """
 
     release: str
@@ -147,6 +148,7 @@ class KubeOvnProfile:
     always_compacts: bool = False
     rewrites_version_compatibility: bool = True
     nbctl_probe_interval: float = 120.0
+    has_hostpath_init: bool = True
 
     @property
     def writes_header(self) -> bool:
@@ -219,6 +221,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         always_compacts=not since(12, 3, branches={11: 12}),
         rewrites_version_compatibility=since(13),
         nbctl_probe_interval=_nbctl_probe_interval(since),
+        has_hostpath_init=since(13),
     )
 
 

@@ -69,20 +69,22 @@ def parse_template(written: Object, first: Template | None = None) -> Template:
         liveness=_parse_probe(main.get("livenessProbe")),
         item=written,
         more="" if first is None or rest == _unmodelled_fields(first.item) else json.dumps(rest, sort_keys=True),
+        init_containers=json.dumps(spec.get("initContainers") or [], sort_keys=True),
     )
 
 
 def _unmodelled_fields(template: Object) -> Object:
     """Return the parts of a pod template that are compared as raw JSON to detect a change.
 
-    This omits the main container's environment variables with literal values, the pod-template-hash label and empty
-    metadata.
+    This omits the main container's environment variables with literal values, the init containers, the
+    pod-template-hash label and empty metadata.
     """
     meta = {name: value for name, value in template["metadata"].items() if value and name != "creationTimestamp"}
     meta["labels"] = {key: value for key, value in meta.get("labels", {}).items() if key != HASH_LABEL}
     main, *others = template["spec"]["containers"]
     references = [variable for variable in main.get("env") or () if "valueFrom" in variable]
-    return {"metadata": meta, "spec": {**template["spec"], "containers": [{**main, "env": references}, *others]}}
+    spec = {name: value for name, value in template["spec"].items() if name != "initContainers"}
+    return {"metadata": meta, "spec": {**spec, "containers": [{**main, "env": references}, *others]}}
 
 
 def _required_affinity(spec: Object, kind: str) -> Any:

@@ -44,7 +44,7 @@ MUTATING_METHODS = (
     *("delete_pod", "delete_pods", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),
     *("remove_chassis", "cordon", "delete_node", "stop_machine", "convert_file", "use_converted", "restart_rollout"),
     *("restore_rows", "stage_backup", "delete_ports"),
-    *("set_election_timer", "save_election_timer", "compact_log", "reconnect_agents"),
+    *("set_election_timer", "save_election_timer", "compact_log", "reconnect_agents", "set_env_in_all_containers"),
 )
 """The names of the executor methods that change the cluster and that the properties can check.
 
@@ -166,7 +166,8 @@ class Executor(Protocol):
 
     def scale(self, workload: str, replicas: int) -> None: ...
 
-    def set_env(self, kind: str, workload: str, name: str, value: str) -> None: ...
+    def set_env(self, kind: str, workload: str, name: str, value: str) -> None:
+        """Set a variable in the container that already has it, or else in the first container."""
 
     def patch_rollout(self, workload: str, *, min_ready_seconds: int | None = None) -> None:
         """Patch Deployment fields that do not affect the pod template."""
@@ -238,6 +239,12 @@ def previous_log(executor: Executor, pod: str, lines: int) -> Reply:
     """
     read = find_optional_method(executor, EventLog.previous_log)
     return read(pod, lines) if read is not None else Reply(1, "this backend does not provide logs")
+
+
+def set_env_in_all_containers(executor: Executor, kind: str, workload: str, name: str, value: str) -> None:
+    """Call the optional method of :class:`AllContainers`. An executor that lacks it changes only the main container."""
+    set_env = find_optional_method(executor, AllContainers.set_env_in_all_containers) or executor.set_env
+    set_env(kind, workload, name, value)
 
 
 def control_northd(executor: Executor, node: str, *commands: str) -> Reply:
@@ -402,6 +409,13 @@ class AgentRemotes(Protocol):
 
     def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
         """Set ``ovn-remote`` to ``addresses`` in each ovs-ovn pod that uses none of them. The reply names failures."""
+
+
+class AllContainers(Protocol):
+    """An optional method for the commands that do not name a container."""
+
+    def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
+        """Set a variable in every container and init container, like ``kubectl set env`` without ``-c``."""
 
 
 class NorthdControl(Protocol):

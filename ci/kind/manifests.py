@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Print the lab's Kube-OVN objects as one JSON list, for ``kubectl apply -f -``.
 
-Names, labels, environment variables, probes, strategies and host paths match those of Kube-OVN, but the containers use
-the lab's image. Release-specific settings come from the release's profile in fake_kube.
+Names, labels, init containers, environment variables, probes, strategies and host paths match those of Kube-OVN, but
+the containers use the lab's image. Release-specific settings come from the release's profile in fake_kube.
 """
 
 from __future__ import annotations
@@ -80,7 +80,8 @@ def adapt_workload(workload: Object, minor: int) -> Object:
     (container,) = spec["containers"]
     workload["apiVersion"] = "apps/v1"
     spec["serviceAccountName"] = "ovn-ovs"
-    container["imagePullPolicy"] = "Never"
+    for each in (container, *spec.get("initContainers", ())):
+        each["imagePullPolicy"] = "Never"
     if container["name"] == CENTRAL:
         container["securityContext"] = {"runAsUser": 0, "capabilities": {"add": ["SYS_NICE"]}}
         container["resources"] = {"requests": {"cpu": "10m", "memory": "64Mi"}}

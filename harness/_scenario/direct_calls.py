@@ -21,7 +21,9 @@ class _StartedCall(ExecutorCall[Any]):
 
     def __init__(self, call: LabCall) -> None:
         super().__init__(call.implementation, *call.ordered, **call.options)
-        self.method_name, self._call = call.name, call
+        # The properties do not depend on which containers get a variable.
+        self.method_name = "set_env" if call.name == "set_env_in_all_containers" else call.name
+        self._call = call
 
     def apply_to(self, executor: Executor) -> Any:
         return self._call.proceed()

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
-from harness.cluster import CENTRAL, ClusterView, rollout_order
+from harness.cluster import CENTRAL, ClusterView, other_containers, rollout_order
 from harness.cluster.addresses import split_list
 
 
@@ -22,6 +22,7 @@ class RolloutState:
         outdated: The hosts whose pods do not use the current template.
         unlabeled: The hosts whose label the plan has removed.
         scaled_down: The hosts whose pods the plan has deleted by scaling down.
+        other_addresses: The address variables in the template's other containers, or None if they are unknown.
     """
 
     app: str
@@ -34,6 +35,7 @@ class RolloutState:
     outdated: frozenset[str]
     unlabeled: frozenset[str] = frozenset()
     scaled_down: tuple[str, ...] = ()
+    other_addresses: other_containers.OtherAddresses | None = field(default=None, hash=False)
 
     @classmethod
     def from_view(cls, view: ClusterView) -> RolloutState | None:
@@ -49,6 +51,7 @@ class RolloutState:
             hosts=tuple((node.name, node.address) for node in view.nodes),
             has_deletion_cost=rollout_order.has_deletion_cost(view),
             outdated=frozenset(pod.address for pod in rollout_order.outdated_pods(view, central) if pod.address),
+            other_addresses=central.other_addresses,
         )
 
     @property
@@ -59,6 +62,9 @@ class RolloutState:
         """Return the address of the node named ``node``, or None if there is no such node."""
         return dict(self.hosts).get(node)
 
-    def with_variable(self, variable: str, value: str) -> RolloutState:
+    def with_variable(self, variable: str, value: str, *, all_containers: bool = False) -> RolloutState:
         """Return the state with one variable of the pod template set to ``value``."""
-        return replace(self, env=frozenset({**dict(self.env), variable: value}.items()))
+        others = self.other_addresses
+        if all_containers:
+            others = other_containers.with_variable(others, variable, value)
+        return replace(self, env=frozenset({**dict(self.env), variable: value}.items()), other_addresses=others)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import math
+import re
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
@@ -13,6 +14,7 @@ from harness.cluster import gitops as managers
 from harness.cluster._logs.pod_messages import find_pod_messages
 from harness.cluster._ovs_restart.unused_lists import omit_unused
 from harness.cluster.kube_ovn_releases import release_of_image
+from harness.cluster.other_containers import read_other_addresses
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.sizes import read_memory_limit
 
@@ -83,6 +85,7 @@ def parse_pod(item: Object, container: str, origin: float) -> Pod:
         unready_since=changed - origin if changed is not None and since is None else None,
         init_container=str(_find_failing_init_container(status).get("name", "")),
         deleted=_read_deletion_time(meta, origin),
+        other_addresses=read_other_addresses(spec, container_named(spec, container)["name"]),
     )
 
 
@@ -148,6 +151,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         else ("updatedReplicas", "readyReplicas", "availableReplicas", "replicas")
     )
     updated, ready, available, current = (status.get(name, 0) for name in names)
+    main = container_named(spec["template"]["spec"], container)
     return Workload(
         kind=kind,
         name=item["metadata"]["name"],
@@ -164,11 +168,14 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=managers.find_managing_tool(item["metadata"]),
-        sets_version_compatibility=sets_version_compatibility(container_named(spec["template"]["spec"], container)),
+        sets_version_compatibility=sets_version_compatibility(main),
         placing=_read_placement(spec),
         saved=saved_fields.read(item["metadata"]),
-        settings=workload_settings.read(item, container_named(spec["template"]["spec"], container)),
+        settings=workload_settings.read(item, main),
         release=_container_release(spec["template"]["spec"], container),
+        container=str(main["name"]),
+        other_addresses=read_other_addresses(spec["template"]["spec"], main["name"]),
+        is_status_current=status.get("observedGeneration", -1) >= item["metadata"].get("generation", 0),
     )
 
 
@@ -333,25 +340,37 @@ def pending_template_change(item: Object, pods: Iterable[Object], own_variable: 
 
 def missing_template_fields(pod: Object, item: Object) -> list[str]:
     """Return the template fields of the Deployment ``item`` that differ in ``pod``, except expected differences."""
-    template, pod_spec = item["spec"]["template"]["spec"], pod["spec"]
-    return [
+    template, pod_spec = _without_node_ips(item["spec"]["template"]["spec"]), _without_node_ips(pod["spec"])
+    fields = [
         field
         for field in differing_fields(template, pod_spec)
         if not _is_expected_difference(field, template, pod_spec)
     ]
+    for key in ("labels", "annotations"):  # kubectl rollout restart only changes an annotation.
+        expected, actual = (owner["metadata"].get(key) or {} for owner in (item["spec"]["template"], pod))
+        fields += differing_fields(expected, actual, f"metadata.{key}")
+    return fields
+
+
+def _without_node_ips(pod_spec: Object) -> Object:
+    """Return ``pod_spec`` without NODE_IPS in any container, because a plan compares that variable by itself."""
+
+    def strip(container: Object) -> Object:
+        return {**container, "env": [entry for entry in container.get("env") or () if entry["name"] != "NODE_IPS"]}
+
+    return {**pod_spec, **{key: [*map(strip, pod_spec.get(key) or ())] for key in ("containers", "initContainers")}}
 
 
 def _is_expected_difference(field: str, template: Object, pod_spec: Object) -> bool:
     """Check whether a difference between a pod and its template is expected.
 
-    NODE_IPS may differ. Admission controllers may also change an image's registry, pin its digest or set its pull
-    policy.
+    Admission controllers may change an image's registry, pin its digest or set its pull policy.
     """
-    if not field.endswith(".image"):
-        return field.endswith((".env.NODE_IPS.value", ".imagePullPolicy"))
-    actual, desired = (
-        container_named(spec, field.split(".")[1])["image"].rpartition("/")[2] for spec in (pod_spec, template)
-    )
+    if not re.fullmatch(r"(?:containers|initContainers)\.[^.]+\.image", field):
+        return field.endswith(".imagePullPolicy")
+    key, name = field.split(".")[:2]
+    images = (container_named({"containers": spec[key]}, name)["image"] for spec in (pod_spec, template))
+    actual, desired = (image.rpartition("/")[2] for image in images)
     return "@" in actual or actual == desired
 
 

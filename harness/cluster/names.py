@@ -15,3 +15,8 @@ UNLOCKED_COPY = "ovnswap-backup"
 
 A run that holds the lock may be creating its own backup at the same time, so the directories must differ.
 """
+
+
+def get_chart_container(workload: str) -> str:
+    """Return the name that both charts and install.sh give the main container of ovn-central or of a client."""
+    return "openvswitch" if workload in ("ovs-ovn", "ovs-ovn-dpdk") else workload

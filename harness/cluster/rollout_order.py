@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from harness.cluster import ClusterView, Fact, Pod, Workload
+from harness.cluster.other_containers import have_same_addresses
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 DELETE_LAST_COST = 1000
@@ -63,10 +64,14 @@ def rejected_pods(view: ClusterView, workload: Workload) -> tuple[Pod, ...]:
 def is_updated(pod: Pod, workload: Workload) -> bool:
     """Check whether ``pod`` was created from the workload's current template.
 
-    This compares the environment instead of the template hash, because a paused Deployment has no ReplicaSet for its
-    new template yet.
+    This cannot compare template hashes, because a paused Deployment has no ReplicaSet for its new template yet.
     """
-    return not pod.behind and workload.env.items() <= pod.env.items()
+    return workload.env.items() <= pod.env.items() and not has_other_changes(pod, workload)
+
+
+def has_other_changes(pod: Pod, workload: Workload) -> bool:
+    """Check whether ``pod`` differs from the workload's template outside the variables of its main container."""
+    return pod.behind or not have_same_addresses(pod.other_addresses, workload.other_addresses)
 
 
 def deletion_cost(pod: Pod) -> int:

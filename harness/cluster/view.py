@@ -18,6 +18,7 @@ from harness.cluster._logs.lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.other_containers import OtherAddresses
 from harness.cluster.run_record import RunRecord
 from harness.cluster.start_failure import PodLog
 from harness.cluster.symptoms import Symptom
@@ -266,13 +267,14 @@ class Pod:
         env: The environment with which the container was created.
         reason: The STATUS that kubectl shows if the pod is not running (``CrashLoopBackOff``), or "" if unknown.
         created: The creation time, or None if unknown.
-        behind: Whether the pod lacks a template change that another client made while ovnswap paused the rollout.
+        behind: Whether a rollout would replace the pod for another reason than its ``env`` and ``other_addresses``.
         messages: The reasons that Kubernetes gives for its terminations, or for its failure to start.
         memory_limit: The memory limit of the main container in bytes, or None if it has none or the input omits it.
         release: The Kube-OVN release in the tag of its image, or "" if unknown.
         unready_since: The time at which the Ready condition last became false, or None if it is true or unknown.
         init_container: The name of the init container that keeps the pod from starting, or "".
         deleted: The time at which the pod's deletion was requested, or None if it is not terminating or unknown.
+        other_addresses: NODE_IPS and OVN_DB_IPS in its other containers, or None if the input does not show them.
     """
 
     name: str
@@ -297,6 +299,7 @@ class Pod:
     unready_since: float | None = field(default=None, repr=False, compare=False)
     init_container: str = field(default="", repr=False, compare=False)
     deleted: float | None = field(default=None, repr=False, compare=False)
+    other_addresses: OtherAddresses | None = field(default=None, repr=False, compare=False)
 
     @property
     def active(self) -> bool:
@@ -325,6 +328,10 @@ class Workload:
         sets_version_compatibility: Whether OVN_VERSION_COMPATIBILITY has a value, or None if the input does not show it
           (see :mod:`harness.cluster.nb_leader`).
         release: The Kube-OVN release in the tag of the template's image, or "" if unknown.
+        container: The name of the container that has ``env``, or "" if the input does not show it.
+        other_addresses: NODE_IPS and OVN_DB_IPS in the template's other containers, or None if the input does not show
+          them.
+        is_status_current: Whether the pod counts are known to describe the current template.
     """
 
     kind: str
@@ -349,6 +356,9 @@ class Workload:
     settings: WorkloadSettings | None = None
     sets_version_compatibility: bool | None = None
     release: str = field(default="", repr=False, compare=False)
+    container: str = field(default="", repr=False, compare=False)
+    other_addresses: OtherAddresses | None = field(default=None, repr=False, compare=False)
+    is_status_current: bool = field(default=False, repr=False, compare=False)
 
     @property
     def ref(self) -> str:

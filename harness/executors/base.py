@@ -28,6 +28,7 @@ from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import is_updated
+from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Backend, Object, ObjectApi
@@ -258,7 +259,7 @@ def _describe_rejection(failure: ApiRequestError) -> str:
 
 
 def environment_patch(kind_of_template: Object, variable: str, value: str) -> Object | None:
-    """Return the spec patch equivalent to ``kubectl set env``, or None if the variable already has this value.
+    """Return the spec patch equivalent to ``kubectl set env -c``, or None if the variable already has this value.
 
     ``kind_of_template`` is the Deployment or DaemonSet to patch.
     """
@@ -268,6 +269,17 @@ def environment_patch(kind_of_template: Object, variable: str, value: str) -> Ob
         return None
     entry = {"name": variable, "value": value, "valueFrom": None}
     return {"template": {"spec": {"containers": [{"name": name, "env": [entry]}]}}}
+
+
+def build_unrestricted_env_patch(workload: Object, variable: str, value: str) -> Object | None:
+    """Return the spec patch equivalent to ``kubectl set env`` without ``-c``, or None if it would change nothing."""
+    template, entry = workload["spec"]["template"]["spec"], {"name": variable, "value": value}
+    patch = {}
+    for key in ("containers", "initContainers"):
+        names = [container["name"] for container in template.get(key) or () if entry not in container.get("env", ())]
+        if names:
+            patch[key] = [{"name": name, "env": [{**entry, "valueFrom": None}]} for name in names]
+    return {"template": {"spec": patch}} if patch else None
 
 
 T = TypeVar("T")
@@ -515,6 +527,11 @@ class ClusterExecutor(Backend, ABC):
             _manifest_kind(kind), workload, lambda item: environment_patch(item, name, value)
         )
 
+    def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
+        self._patcher.patch_workload_spec(
+            _manifest_kind(kind), workload, lambda item: build_unrestricted_env_patch(item, name, value)
+        )
+
     def cordon(self, node: str, unschedulable: bool) -> None:
         self._patcher.patch_node(node, {"spec": {"unschedulable": unschedulable or None}})
 
@@ -546,19 +563,11 @@ def _manifest_kind(kind: str) -> str:
 
 
 def _mark_pods_behind(pods: list[tuple[Object, Pod]], central: Object, workload: Workload) -> list[tuple[Object, Pod]]:
-    """Mark the pods of ovn-central that differ from its template, while a run controls the rollout.
-
-    Admission webhooks can change any pod field. A pod is therefore marked only if the Deployment's status also reports
-    fewer updated pods.
-    """
-    if not saved_fields.has_temporary_min_ready(workload):
-        return pods
-    if workload.updated >= sum(pod.app == CENTRAL and pod.active and is_updated(pod, workload) for _, pod in pods):
-        return pods
-    return [
-        (item, replace(pod, behind=pod.app == CENTRAL and bool(kube_objects.missing_template_fields(item, central))))
-        for item, pod in pods
-    ]
+    items = {pod.name: item for item, pod in pods if pod.app == CENTRAL}
+    marked = mark_pods_behind(
+        [pod for _, pod in pods], workload, lambda pod: kube_objects.missing_template_fields(items[pod.name], central)
+    )
+    return [(item, pod) for (item, _), pod in zip(pods, marked, strict=True)]
 
 
 def _parse_workload(item: Object, kind: str, central: str) -> tuple[Workload, str] | None:

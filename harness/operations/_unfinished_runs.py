@@ -5,7 +5,7 @@ from __future__ import annotations
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
@@ -37,12 +37,16 @@ def list_member_names(view: ClusterView, database: Database) -> set[str]:
 def is_undone(record: RunRecord, view: ClusterView) -> bool:
     """Check whether nothing of the unfinished membership change ``record`` is in effect.
 
-    A runbook or a printed command that reverses the change does not close the record. Resuming that run would make
-    the whole change again. Health is not required, so that a later failure does not bring the run back.
+    An undo command or an older runbook that reverses the change does not close the record. Resuming that run would
+    make the whole change again. Health is not required, so that a later failure does not bring the run back.
     """
     if record.verb not in MEMBERSHIP_VERBS or PendingSteps.from_record(record).has_work(view):
         return False
     old, new = find_changed_nodes(record)
+    # The built-in replacement has both nodes as members only while the rollout is paused. Otherwise, the new node was
+    # added by a later change.
+    if old and record.procedure == ProcedureName.GUARDED:
+        new = ""
     for database in DATABASES:
         members = list_member_names(view, database)
         if not members or new in members or (old and old not in members):
@@ -53,6 +57,23 @@ def is_undone(record: RunRecord, view: ClusterView) -> bool:
     if rollout_order.outdated_pods(view, central):
         return False
     return [check.verdict for check in check_drift(view)] == [OK]
+
+
+def is_reversed(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
+    """Check whether the run ``record`` had changed the cluster, and none of its changes is in effect anymore.
+
+    A run that stopped during its checks and backups is not reversed, and can be resumed.
+    """
+    number = record.step.partition("/")[0]
+    if not number.isdecimal() or not is_undone(record, view):
+        return False
+    try:
+        # The cluster is in its original state, so this plan starts like that of the run.
+        plan = build_reference_plan(PlanRequest.from_record(record), view, inspect_files)
+    except OvnswapError:
+        return False
+    finished_steps = plan.steps[: int(number) - 1]
+    return any(not (step.read_only or step.on_node) for step in finished_steps)
 
 
 def has_work_left(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:

@@ -22,7 +22,7 @@ from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
-from harness.operations._unfinished_runs import has_work_left, is_undone
+from harness.operations._unfinished_runs import has_work_left, is_reversed, is_undone
 from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.procedures._advice.bootstrap import compact_before_start
 from harness.procedures._advice.remedy import Remedy, describe_impasse
@@ -237,13 +237,19 @@ def last_unfinished_run(work: LockedCluster) -> RunRecord:
 
 
 def find_run_to_resume(work: LockedCluster) -> RunRecord:
-    """Return the run that ``resume`` continues. Raise :class:`NothingToDo` if the cluster has recorded none.
+    """Return the run that ``resume`` continues. Raise :class:`NothingToDo` if there is none, or it was reversed.
 
     A restore advises resuming the change that preceded it. That must succeed even if Kubernetes has meanwhile
     completed the change's last rollout.
     """
     record = run_record.unfinished(work.lock.runs)
     changes = [run for run in work.lock.runs if run.verb != PlanVerb.RESTORE]
+    if record is not None and is_reversed(record, work.executor.view(), work.executor.files):
+        raise NothingToDo(
+            f"the run to {clean(record.words)} was rolled back",
+            why="none of its changes is in effect",
+            todo=f"to make that change again: ovnswap apply {PlanRequest.from_record(record).quoted_arguments}",
+        )
     if record is not None and record in changes[-1:]:
         return record
     return last_unfinished_run(work)

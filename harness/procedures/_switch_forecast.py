@@ -59,12 +59,12 @@ def _is_target(daemonset: Workload, step: Step) -> bool:
 
 def _forecast_rounds(steps: Sequence[Step], daemonset: Workload, view: ClusterView) -> Iterator[SwitchRestarts]:
     """Yield the restarts of each rollout or deletion. All ``steps`` target ``daemonset``."""
-    env, outdated = dict(daemonset.env), _count_outdated(daemonset, view)
+    template, outdated = daemonset, _count_outdated(daemonset, view)
     rolls = daemonset.strategy == "RollingUpdate"
     has_node_down = any(not node.ready for node in view.nodes)
     for step in steps:
-        if isinstance(step, SetEnv) and env.get(step.variable) != step.value:
-            env[step.variable] = step.value
+        if isinstance(step, SetEnv) and step.changes_template(template):
+            template = step.apply_to(template)
             outdated = daemonset.ready
         elif isinstance(step, RestartRollout) and rolls:
             outdated = daemonset.ready

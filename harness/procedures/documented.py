@@ -161,10 +161,10 @@ def _build_online_steps(view: ClusterView, node: Node, before: tuple[str, ...], 
 def _build_address_steps(addresses: tuple[str, ...]) -> list[Step]:
     """Return the steps that update NODE_IPS and OVN_DB_IPS. The documented removal and addition share them."""
     return [
-        steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses, restarts_members=True),
+        steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses, restarts_members=True, all_containers=True),
         steps.RolloutStatus("Deployment", CENTRAL, restarts_members=True),
-        steps.SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", addresses),
+        steps.SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", addresses, all_containers=True),
         steps.DeletePods("ovs"),
-        steps.SetEnv("Deployment", steps.CONTROLLER, "OVN_DB_IPS", addresses),
+        steps.SetEnv("Deployment", steps.CONTROLLER, "OVN_DB_IPS", addresses, all_containers=True),
         steps.RolloutStatus("Deployment", steps.CONTROLLER),
     ]

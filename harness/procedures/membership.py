@@ -10,7 +10,7 @@ order, and ``planning/_change`` has the preflight checks and the notes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import (
@@ -36,6 +36,7 @@ from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.planning._change.checks import check_change
+from harness.procedures.planning._change.kicked_node import build_release_steps
 from harness.procedures.planning._change.nodes import Change, find_spare_name
 from harness.procedures.planning._change.notes import build_node_notes, explain_order, warn_about_small_cluster
 from harness.procedures.planning._client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
@@ -217,18 +218,29 @@ def _choose_final_addresses(
         if not has_joined:
             # Put the new node last, because the first address in NODE_IPS may bootstrap a cluster.
             after = (*(host for host in after if host != new.address), new.address)
-    if options.mend:
-        # Reuse the address order of a running pod, so that Kubernetes does not replace the pods that have this order.
-        for pod in view.pods_of(CENTRAL):
-            addresses = split_list(pod.env.get("NODE_IPS", ""))
-            if set(addresses) == set(after):
-                return addresses
-    return after
+    return next(_find_reusable_orders(view, after), after)
+
+
+def _find_reusable_orders(view: ClusterView, hosts: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
+    """Yield the orders of ``hosts`` that are in use. Another order would restart pods only to reorder their list."""
+    values = [pod.env.get("NODE_IPS", "") for pod in view.pods_of(CENTRAL)]
+    values += [workload.env.get("OVN_DB_IPS", "") for workload in view.workloads if workload.kind == "DaemonSet"]
+    orders = [addresses for addresses in map(split_list, values) if addresses and sorted(addresses) == sorted(hosts)]
+    # A run that has already set NODE_IPS keeps its order when it is resumed.
+    if hosts and hosts == view.node_ips and lookup.require_central(view).paused:
+        orders.insert(0, hosts)
+    for addresses in orders:
+        # The first address may bootstrap a cluster, so it must be a node that has the data.
+        if all(addresses[0] in health.member_hosts(view, database) for database in DATABASES):
+            yield addresses
 
 
 def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, *, reconciled: frozenset[str]) -> Plan:
     """Build the plan: prepare, change the members in the best order, clean up, and update the clients."""
     old, new = change.old, change.new
+    release_steps = build_release_steps(view, new)
+    for step in release_steps:
+        view = step.after(view)
     best = choose_order(view, change.after)
     updates = schedule_updates(
         view,
@@ -240,6 +252,8 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
     )
     central_steps = [
         *_build_preparation_steps(view, change, reconciled=reconciled, client_updates=updates.early_steps),
+        *release_steps,
+        *_build_new_node_steps(view, new),
         *_build_ordered_steps(view, change, best, client_steps=updates.final_steps, accept_stall=options.accept_stall),
     ]
     client_steps = list(updates.final_steps)
@@ -274,7 +288,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
 def _build_preparation_steps(
     view: ClusterView, change: Change, *, reconciled: frozenset[str], client_updates: list[Step]
 ) -> list[Step]:
-    """Return the steps that wait for a healthy cluster, back up the databases and clear the new node's files."""
+    """Return the steps that wait for a healthy cluster and back up the databases."""
     # The health checks skip the members that only the plan itself can fix.
     blocked = change.find_blocked_members(view)
     skipped = [node.address for node in change.list_exempt_nodes(view)]
@@ -291,9 +305,13 @@ def _build_preparation_steps(
     if any(isinstance(step, steps.RestartOutdated) for step in client_updates):
         # That rollout can take hours, after which the health check and the backups are outdated.
         plan_steps += [steps.AwaitInOrder(down), *backups]
-    if change.new is not None and _must_clear_new_node(view, change.new):
-        plan_steps.append(steps.ClearFiles(change.new.name, change.new.address, view.directory))
     return plan_steps
+
+
+def _build_new_node_steps(view: ClusterView, node: Node | None) -> list[Step]:
+    if node is None or not _must_clear_new_node(view, node):
+        return []
+    return [steps.ClearFiles(node.name, node.address, view.directory)]
 
 
 def _must_clear_new_node(view: ClusterView, node: Node | None) -> bool:

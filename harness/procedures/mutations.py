@@ -19,6 +19,7 @@ from harness.executor import Executor, Reply
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
+from harness.procedures.steps.base import identify_step
 
 
 class _SkippingWrapper:
@@ -155,7 +156,7 @@ def make_step_keys(plan: Plan) -> tuple[str, ...]:
     counts: Counter[str] = Counter()
     step_keys = []
     for step in plan.steps:
-        values = (value for value in step.as_dict().values() if value not in ("", [], False))
+        values = (value for value in identify_step(step).values() if value not in ("", [], False))
         name, *parameters = (",".join(value) if isinstance(value, list) else str(value) for value in values)
         key = f"{name}({', '.join(parameters)})"
         counts[key] += 1

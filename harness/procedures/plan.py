@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
 from typing import Any, TypeGuard
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, Workload, health
@@ -34,7 +34,7 @@ from harness.procedures.steps import (
     StopCentral,
 )
 from harness.procedures.steps._arguments import InvalidStepArgument
-from harness.procedures.steps.base import from_dict
+from harness.procedures.steps.base import from_dict, identify_step
 from harness.procedures.steps.clients import is_on_ready_node
 
 API_VERSION = "ovnswap/v1"
@@ -160,7 +160,7 @@ class Plan:
 
         Steps for kube-ovn-monitor are excluded, because the labs in which plans are rehearsed do not run it.
         """
-        steps = [step.as_dict() for step in self.steps if not isinstance(step, MoveMonitor | ScaleMonitor)]
+        steps = [identify_step(step) for step in self.steps if not isinstance(step, MoveMonitor | ScaleMonitor)]
         text = json.dumps([self.procedure, self.verb, steps], sort_keys=True)
         return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
 
@@ -404,7 +404,7 @@ def load(text: str, source: str = "the input") -> Plan:
             verb=data["verb"],
             old=Target(**data["old"]) if data["old"] else None,
             new=Target(**data["new"]) if data["new"] else None,
-            steps=tuple(from_dict(step) for step in data["steps"]),
+            steps=migrate_steps(data["procedure"], map(from_dict, data["steps"])),
             order=data["order"],
             notes=restore_timings(data["notes"], data.get(TIMINGS_KEY, {})),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
@@ -423,6 +423,13 @@ def load(text: str, source: str = "the input") -> Plan:
             f"{source}: the steps do not match the plan's digest {saved_digest}", todo="generate the plan again"
         )
     return plan
+
+
+def migrate_steps(procedure: str, stored: Iterable[Step]) -> tuple[Step, ...]:
+    """Return the ``stored`` steps of a plan. Before 0.8.0, the documented procedure stored no ``all_containers``."""
+    if procedure != ProcedureName.DOCUMENTED:
+        return tuple(stored)
+    return tuple(replace(step, all_containers=True) if isinstance(step, SetEnv) else step for step in stored)
 
 
 def _serialize_versions(lab: Versions) -> dict[str, str]:

@@ -222,8 +222,8 @@ SCALE_IN_SURPLUS = SafetyRule(
     (steps.ScaleIn,),
     apply="Predicts which pod Kubernetes would delete.",
     guide=_NOT_YET,
-    script="Waits until only the surplus pod is not Ready.",
-    commands="Wait until only the surplus pod is not Ready.",
+    script="Waits until only the surplus pod is not Ready, and is in the ReplicaSet that shrinks.",
+    commands="Wait until only the surplus pod is not Ready, and is in the ReplicaSet that shrinks.",
 )
 RESUME_UPDATED = SafetyRule(
     "RESUME-UPDATED",
@@ -231,8 +231,8 @@ RESUME_UPDATED = SafetyRule(
     (steps.ResumeRollout,),
     apply="Stops if a scheduled pod uses an old template.",
     guide=_NOT_YET,
-    script="Stops if a pod has another NODE_IPS than the Deployment.",
-    commands="Wait until every pod has the Deployment's NODE_IPS.",
+    script="Stops unless the Deployment counts every scheduled pod as updated.",
+    commands="Wait until the Deployment counts every running pod as updated.",
 )
 MEMBER_FILES_KEPT = SafetyRule(
     "MEMBER-FILES-KEPT",

@@ -29,6 +29,7 @@ from harness.procedures.steps.command_lines import in_each_pod, query_storage_st
 from harness.procedures.steps.projection import project_views
 from harness.report._exports.check_commands import format_label_selector
 from harness.report._exports.guarded_commands import add_checks, check_client_ports
+from harness.report._exports.reversed_runs import find_closing_step, format_closing_command
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
 from harness.util.tagged_text import find_tag, has_tag, keep_tags
@@ -82,6 +83,7 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
     steps = tuple(steps)
     is_documented = _is_documented_procedure(steps)
     first_check = next((index for index, step in enumerate(steps) if not isinstance(step, RunCommand)), 0)
+    closing_step = find_closing_step(steps, view)
     lines_by_step: list[tuple[str, ...]] = []
     for step, projected in zip(steps, project_views(steps, view), strict=True):
         lines, knows_label = step.commands(projected), projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
@@ -110,7 +112,10 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
             )
         if len(lines_by_step) == first_check and isinstance(step, AwaitInOrder) and _is_membership_change(steps):
             lines += tuple(check_client_ports(projected, [*find_old_addresses(steps), *step.down]))
-        lines_by_step.append(tuple(_insert_lookups(add_checks(step, projected, lines), view)))
+        lines = add_checks(step, projected, lines)
+        if len(lines_by_step) == closing_step:
+            lines = (format_closing_command(steps, view), *lines)
+        lines_by_step.append(tuple(_insert_lookups(lines, view)))
     return tuple(lines_by_step)
 
 

@@ -22,6 +22,7 @@ from harness.report._exports.rollback import (
     describe_reverse_plan_limits,
     find_rollbacks,
     format_reverse_commands,
+    format_spare_commands,
 )
 from harness.report._exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
 from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
@@ -185,6 +186,8 @@ def _format_runbook_rollback(plan: Plan, view: ClusterView) -> list[str]:
             f"To run the reverse plan, create it with `{' && '.join(commands)}`, and follow rollback.md.",
             *describe_reverse_plan_limits(plan, view),
         ]
+    if commands := format_spare_commands(plan, view, "spare.md"):
+        lines.append(f"To use another spare, run `{' && '.join(commands)}` with its name, and follow spare.md.")
     return [*lines, *describe_lasting_effects(plan)]
 
 

@@ -43,7 +43,9 @@ from harness.report._exports.rollback import (
     describe_reverse_plan_limits,
     find_rollbacks,
     format_reverse_commands,
+    format_spare_commands,
 )
+from harness.report._exports.script_permissions import find_permissions
 from harness.report._exports.script_preconditions import add_precondition
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_addresses, step_commands
 from harness.report.plan_markers import script_data
@@ -155,6 +157,7 @@ def render_script(
     namespace, *variables = variable_assignments(plan.steps, view)
     body = [helpers, namespace, *_identity_assignments(plan, view), *record]
     body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
+    body += _permission_assignments("\n".join([helpers, *commands]))
     if cleanup_steps := _find_cleanup_steps(plan):
         body.append(f"cleanup_steps={word(cleanup_steps)}")
     body += ["case $- in *i*) script=plan.sh ;; *) script=$0 ;; esac", *_CHECK_FIRST_STEP, "next=${1:-1}"]
@@ -168,6 +171,11 @@ def render_script(
         f"# {line}".rstrip() for line in ("", *_USAGE, "", *_rollback_lines(plan, view), *_unenforced_rule_lines(plan))
     ]
     return "\n".join([*head, *usage, "", text, "", *script_data(plan, commands, text)]) + "\n"
+
+
+def _permission_assignments(code: str) -> list[str]:
+    lines = textwrap.wrap(" ".join(find_permissions(code)), 50, break_long_words=False, break_on_hyphens=False)
+    return ["permissions='' is_unrecorded=''", *(f'permissions="$permissions {line}"' for line in lines)]
 
 
 def _final_lines(plan: Plan) -> Iterator[str]:
@@ -191,6 +199,10 @@ def _rollback_lines(plan: Plan, view: ClusterView) -> Iterator[str]:
         yield from (line[len("# ") :] for line in wrap_command(command, _COMMAND_INDENT))
     for limit in describe_reverse_plan_limits(plan, view):
         yield from (line.removeprefix("# ") for line in wrap_text(limit, "# ", "# "))
+    if commands := format_spare_commands(plan, view, "spare.sh"):
+        yield "To use another spare, whose name replaces SPARE:"
+        for command in (*commands, "sh spare.sh"):
+            yield from (line[len("# ") :] for line in wrap_command(command, _COMMAND_INDENT))
     yield ""
 
 

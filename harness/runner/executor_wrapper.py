@@ -28,6 +28,7 @@ from harness.executor import (
     control_northd,
     previous_log,
     probe_client_ports,
+    set_env_in_all_containers,
 )
 
 P = ParamSpec("P")
@@ -55,6 +56,22 @@ class ExecutorCall(Generic[T]):
 
     def __str__(self) -> str:
         return f"{self.method_name}{self.arguments}"
+
+
+class _SetEnvInAllContainers(ExecutorCall[None]):
+    """A call that faults and properties treat as ``set_env``, but that also changes the other containers."""
+
+    __slots__ = ("_assignment",)
+
+    def __init__(self, kind: str, workload: str, name: str, value: str) -> None:
+        super().__init__(Executor.set_env, kind, workload, name, value)
+        self._assignment = (kind, workload, name, value)
+
+    def apply_to(self, executor: Executor) -> None:
+        if isinstance(executor, ExecutorWrapper):
+            executor.perform(self)
+        else:
+            set_env_in_all_containers(executor, *self._assignment)
 
 
 def _intercepted(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
@@ -133,6 +150,9 @@ class ExecutorWrapper:
     def control_northd(self, node: str, *commands: str) -> Reply:
         """Forward the commands without :meth:`perform`, because no property depends on which ovn-northd is active."""
         return control_northd(self.inner, node, *commands)
+
+    def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
+        self.perform(_SetEnvInAllContainers(kind, workload, name, value))
 
     kick = _intercepted(Executor.kick)
     move_leadership = _intercepted(Executor.move_leadership)

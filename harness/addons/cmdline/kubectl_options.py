@@ -25,6 +25,7 @@ _OPTIONS_WITH_VALUE = frozenset(
     )
 )
 _LOGS_SHORT_OPTIONS = {"f": "follow", "p": "previous"}
+_SET_SHORT_OPTIONS = {"c": "containers"}
 
 
 class Option(NamedTuple):
@@ -46,6 +47,11 @@ def parse_kubectl_arguments(argv: Sequence[str]) -> Iterator[str | Option]:
     """
     rest = iter(argv)
     names: list[str] = []
+    short_options = _SHORT_OPTIONS
+    if "logs" in argv:
+        short_options = short_options | _LOGS_SHORT_OPTIONS
+    if "set" in argv and "exec" not in argv:
+        short_options = short_options | _SET_SHORT_OPTIONS
     for word in rest:
         if word == "--" or (names[:1] == ["exec"] and len(names) == 2 and word[:1] != "-"):
             yield from (word, *rest)
@@ -54,10 +60,7 @@ def parse_kubectl_arguments(argv: Sequence[str]) -> Iterator[str | Option]:
             yield _parse_option(name, equals + value, word, rest)
         elif word.startswith("-") and word != "-":
             for at, letter in enumerate(word[1:], 1):  # Handle -n NAME, -nNAME, -n=NAME and combined flags like -it.
-                name, value = (
-                    (_SHORT_OPTIONS | _LOGS_SHORT_OPTIONS if "logs" in argv else _SHORT_OPTIONS).get(letter, letter),
-                    word[at + 1 :],
-                )
+                name, value = short_options.get(letter, letter), word[at + 1 :]
                 if name in _OPTIONS_WITH_VALUE:
                     yield _parse_option(name, f"={value.removeprefix('=')}" if value else "", f"-{word[at:]}", rest)
                     break

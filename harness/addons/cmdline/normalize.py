@@ -46,8 +46,8 @@ def normalize_command(argv: list[str]) -> list[str]:
 def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
     """Return a normalized kubectl command and its namespace. Other commands are returned unchanged.
 
-    The namespace option and irrelevant options are removed, and ``--replicas`` is moved to the end. The arguments
-    of ``kubectl ko`` are translated to the plugin's original syntax.
+    The namespace option and irrelevant options are removed, and ``--replicas`` and the container of ``set env`` are
+    moved to the end. The arguments of ``kubectl ko`` are translated to the plugin's original syntax.
     """
     if argv[:1] != ["kubectl"]:
         return list(argv), None
@@ -60,6 +60,8 @@ def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
             namespace = part.value
         elif part.name == "replicas":
             trailing.append(f"--replicas={part.value}")
+        elif part.name == "containers":
+            trailing.append(f"--containers={part.value}")
         elif part.name not in unimportant:
             kept += part.typed
     if kept[1:2] == ["ko"]:

@@ -12,6 +12,7 @@ import math
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -34,6 +35,7 @@ from harness.cluster.kube_objects import rollout_status
 _VALUE_OPTIONS = (
     *("container", "field-selector", "for", "namespace", "output", "patch", "replicas", "selector", "timeout"),
     *("type", "wait", "grace-period", "current-replicas", "force", "ignore-daemonsets", "pod-selector"),
+    "containers",
 )
 _FLAG_OPTIONS = (
     *("all-namespaces", "no-headers", "overwrite", "force", "ignore-daemonsets", "delete-emptydir-data"),
@@ -274,6 +276,8 @@ class InProcessKubectl:
         if args.trailing_arguments[0].rpartition("/")[2] not in shell.programs:
             raise NeedsRealKubectl
         out, err = bytearray(), bytearray()
+        if args.namespace != NODE_SHELL_NAMESPACE and "container" not in args.options:
+            err += _describe_default_container(pod["spec"]).encode()
         code = (
             await self.run_in(name, shell, [*args.trailing_arguments], Streams(out.extend, err.extend, read_nothing))
             or 0
@@ -407,23 +411,37 @@ class InProcessKubectl:
         return self._send_patch(target, "scale", {"spec": {"replicas": int(replicas)}}, MERGE_PATCH_TYPE, "scaled")
 
     async def _set_env(self, args: KubectlArguments) -> KubectlResult:
-        """Run ``set env`` to change existing environment variables."""
-        args.allow_only()
+        """Run ``set env`` to change existing variables. Like kubectl 1.22 and later, include the init containers."""
+        args.allow_only("containers")
         if args.names[1:2] != ["env"]:
             raise NeedsRealKubectl
         target, changes = self._resolve_target(args.names[2:], args.namespace)
         if target.resource not in (resources.DEPLOYMENTS, resources.DAEMONSETS) or not changes:
             raise NeedsRealKubectl
-        (container, *others) = self._get_object(target)["spec"]["template"]["spec"]["containers"]
-        before = {variable["name"]: variable.get("value") for variable in container.get("env") or []}
-        new = dict(change.partition("=")[::2] for change in changes)
-        if others or any("=" not in change for change in changes):
+        if any("=" not in change for change in changes):
             raise NeedsRealKubectl
-        self._fall_back_if(any(before.get(name) in (None, value) for name, value in new.items()))
-        if new.items() <= before.items():
+        env = [{"name": name, "value": value} for name, _, value in (change.partition("=") for change in changes)]
+        pod, selector = self._get_object(target)["spec"]["template"]["spec"], args.options.get("containers", "*")
+        selected = [
+            (key, container)
+            for key in ("containers", "initContainers")
+            for container in pod.get(key) or ()
+            if fnmatchcase(container["name"], selector)
+        ]
+        changed = [(key, item) for key, item in selected if any(entry not in item.get("env", ()) for entry in env)]
+        literal = [entry["name"] for entry in pod["containers"][0].get("env", ()) if "value" in entry]
+        self._fall_back_if(not changed or any(entry["name"] not in literal for entry in env))
+        if not selected:
+            warning = (
+                f'Warning: {target.resource.kind}/{target.name} does not have any containers matching "{selector}"'
+            )
+            return KubectlResult(0, err=f"{warning}\n".encode())
+        if not changed:
             return _success_result("")
-        env = [{"name": name, "value": value} for name, value in new.items()]
-        patch = {"spec": {"template": {"spec": {"containers": [{"name": container["name"], "env": env}]}}}}
+        spec: Object = {}
+        for key, container in changed:
+            spec.setdefault(key, []).append({"name": container["name"], "env": env})
+        patch = {"spec": {"template": {"spec": spec}}}
         return self._send_patch(target, "set env", patch, STRATEGIC_MERGE_PATCH_TYPE, "env updated")
 
     async def _patch(self, args: KubectlArguments) -> KubectlResult:
@@ -679,3 +697,10 @@ def format_objects(output_format: str, items: Sequence[Object], *, single: bool)
         except (LookupError, TypeError, ValueError, AttributeError):
             raise NeedsRealKubectl from None
     raise NeedsRealKubectl
+
+
+def _describe_default_container(pod_spec: Object) -> str:
+    """Return the notice that kubectl prints if it has to choose one of several containers, or ""."""
+    names = [container["name"] for container in pod_spec["containers"]]
+    names += [f"{container['name']} (init)" for container in pod_spec.get("initContainers") or ()]
+    return f'Defaulted container "{names[0]}" out of: {", ".join(names)}\n' if len(names) > 1 else ""

@@ -50,6 +50,7 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
 from harness.cluster.start_failure import PodLog
 from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import BadInput
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
@@ -138,6 +139,7 @@ def merge_facts(
     objects, clients_seen = infer_workloads(
         found, inferred, pods, (len(hosts), len(all_nodes)), default_env["NODE_IPS"], where
     )
+    pods = tuple(mark_pods_behind(pods, objects[0]))
     without_address = [row for row in rows if not row.node.address and row.node.name not in names]
     # If the input does not show the Kubernetes version, use that of the oldest kubelet. This is only a lower bound,
     # because the control plane may be newer (Kubernetes version skew policy). The version therefore counts as known

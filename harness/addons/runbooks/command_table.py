@@ -116,7 +116,8 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
     CommandForm(
         "env",
         'kubectl set env deployment/ovn-central -n kube-system NODE_IPS="172.18.0.3,172.18.0.4"',
-        rf"kubectl set env {_WORKLOAD_REFERENCE_PATTERN} (?P<variable>NODE_IPS|OVN_DB_IPS)=(?P<value>.*)",
+        rf"kubectl set env {_WORKLOAD_REFERENCE_PATTERN} (?P<variable>NODE_IPS|OVN_DB_IPS)=(?P<value>.*?)"
+        r"(?: --containers=(?P<container>\S+))?",
     ),
     CommandForm(
         "rollout",

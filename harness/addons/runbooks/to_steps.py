@@ -24,6 +24,7 @@ from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps as made
 from harness.procedures.steps import Step
+from harness.procedures.steps.command_lines import find_main_container
 
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
@@ -215,7 +216,11 @@ class _StepConverter:
                 addresses = self._binding.map_address_list(call["value"], joins)
                 if call["variable"] not in workload.env:
                     raise Unbound(f"a variable that {workload.ref} has instead of {call['variable']}")
-                return made.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+                if call["container"] not in ("", "*", main := find_main_container(self._binding.view, name)):
+                    fails = "kubectl only prints a warning, or changes a container that does not use the addresses"
+                    raise Unbound(f"the container {main} instead of {call['container']}", fails)
+                step = made.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+                return replace(step, all_containers=call["container"] != main)
             case "rollout":
                 return made.RolloutStatus(kind, name, restarts_members=restarts)
             case "restart":

@@ -104,7 +104,8 @@ class LargeClusterCache:
             item = self._objects.find("DaemonSet", self._namespace, daemon.name)
             # Check the full object, because the pod counts above may still describe the previous template.
             if item is not None and kube_objects.is_rolled_out(item):
-                new = (replace(pod, env=daemon.env, phase="Running", ready=True, terminating=False) for pod in old)
+                updated = (replace(pod, env=daemon.env, other_addresses=daemon.other_addresses) for pod in old)
+                new = (replace(pod, phase="Running", ready=True, terminating=False) for pod in updated)
                 # Mark the cached pods as updated instead of listing their replacements. They keep their old names.
                 self._daemon_pods |= {pod.name: pod for pod in new}
         return now - self._status_changed < STALL_TIMEOUT

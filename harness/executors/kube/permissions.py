@@ -1,7 +1,7 @@
 """The RBAC permissions that ovnswap requires, and a check that the API server grants them.
 
-``ci/rbac.yaml`` grants exactly these permissions. Depending on the Kubernetes release, exec over a WebSocket requires
-either ``get`` or ``create`` on pods/exec, so both are required.
+``ci/rbac.yaml`` grants these permissions, and those that only the kubectl commands of an export need. Depending on the
+Kubernetes release, exec over a WebSocket requires either ``get`` or ``create`` on pods/exec, so both are required.
 """
 
 from __future__ import annotations

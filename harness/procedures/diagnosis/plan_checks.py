@@ -408,7 +408,10 @@ def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ..
     pod = view.central_pod(node.name)
     # A pod cannot start if its NODE_IPS lacks its address. Its member is not dead, because the plan restarts the pod.
     barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
-    will_return = barred or node.address in nb_leader.blocked_hosts(view)
+    # The same holds for a member whose pod an incomplete removal has deleted, unless one database has kicked it.
+    is_stopped = node.ready and (pod is None or not pod.active) and lists.is_rollout_controlled(view)
+    is_stopped = is_stopped and all(node.address in health.member_hosts(view, database) for database in DATABASES)
+    will_return = barred or is_stopped or node.address in nb_leader.blocked_hosts(view)
     for database in DATABASES:
         pair = view.leader(database)
         dead = node.address not in health.live_hosts(view, database) and not will_return

@@ -15,6 +15,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.rollout_order import BRAKE
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import RollNextPod, SetEnv
+from harness.procedures.steps.command_lines import set_env_command
 from harness.util.quoting import word
 
 ADDRESS, CLIENTS, DEPLOYMENT, RESTORE, STRATEGY = "ADDRESS", "CLIENTS", "DEPLOYMENT", "RESTORE", "STRATEGY"
@@ -118,7 +119,7 @@ def _check_client(view: ClusterView, workload: Workload) -> Iterator[Check]:
         # member, so a warning is enough.
         verdict = REFUSED if workload.kind == "Deployment" else WARN
         seen, why = f"{workload.ref} takes OVN_DB_IPS from valueFrom", "the plan only updates literal values"
-        todo = f"kubectl set env {where} {word('OVN_DB_IPS=' + ','.join(view.node_ips))}"
+        todo = set_env_command(view, workload.kind, workload.name, word(f"OVN_DB_IPS={','.join(view.node_ips)}"))
         yield Check(CLIENTS, verdict, seen, why, todo)
     elif "OVN_DB_IPS" in workload.env:
         yield from _check_label_and_owner(CLIENTS, workload, has_label=bool(workload.app))

@@ -59,7 +59,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     """Search for the best sequence of commands that leaves exactly the addresses ``after`` as members."""
     model = from_view.build_initial_model(view, after)
 
-    def find_order(*, update_list_before_kick: bool) -> ChosenOrder:
+    def find_order(*, update_list_before_kick: bool, restart_before_join: bool = False) -> ChosenOrder:
         change = OrderSearch(
             initial_state=model.state,
             target_members=from_view.to_node_set(model.hosts, after),
@@ -69,6 +69,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
             guarded_commands_only=True,
             earlier_node_ips=model.restorable,
             first_nodes=model.first_nodes,
+            can_restart_before_join=restart_before_join,
         )
         order = find_best_order(change)
         return ChosenOrder(change=change, hosts=model.hosts, order=order, node_ips_by_mask=model.node_ips)
@@ -77,12 +78,23 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
     leader_can_delete_database = not view.versions.kube_ovn or bool(find_deleting_release(view))
     # With a single member, that order would need two rollouts that both keep the member's pod for last.
     has_several_members = size(members_of_either(model.state)) > 1
+    # A node that returns must not start from an old template that lists it first, because it could bootstrap a second
+    # cluster. If new pods would get that template, some members have to restart before the node joins.
+    non_members = without(from_view.to_node_set(model.hosts, after), members_of_either(model.state))
+    returns_first = any(contains(non_members, node) for _, node in model.first_nodes)
+
+    def find_any_order(*, update_list_before_kick: bool) -> ChosenOrder:
+        chosen = find_order(update_list_before_kick=update_list_before_kick)
+        if chosen.order.steps or not returns_first:
+            return chosen
+        return find_order(update_list_before_kick=update_list_before_kick, restart_before_join=True)
+
     if leader_can_delete_database and has_several_members:
-        chosen = find_order(update_list_before_kick=True)
+        chosen = find_any_order(update_list_before_kick=True)
         if chosen.order.steps:
             return chosen
     # The preflight check VERSION decides whether this release allows an order that kicks first.
-    return find_order(update_list_before_kick=False)
+    return find_any_order(update_list_before_kick=False)
 
 
 def build_initial_state(
@@ -136,7 +148,9 @@ class StepBuilder:
                 needed += self._release_kicked_nodes(state)
             needed += self._convert_command(command, state, next_state)
             # Several commands need the same preparation, such as the pause. Add those steps only once.
-            repeatable = (steps.SetEnv,) if command.verb is CommandKind.LIST else ROLLOUT_STEPS
+            repeatable: tuple[type[Step], ...] = (steps.SetEnv,) if command.verb is CommandKind.LIST else ROLLOUT_STEPS
+            if command.verb is CommandKind.SCALE:  # An order can return to an earlier replica count.
+                repeatable = (*repeatable, steps.Scale)
             for step in needed:
                 if isinstance(step, repeatable) or step not in self._steps:
                     self._steps.append(step)

@@ -155,7 +155,7 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     **dict.fromkeys(("number", "total", "at_once"), _POSITIVE),
     "seconds": ArgumentForm("a number of at least 0 (an integer for `SetMinReadySeconds`)", _parse_seconds),
     **dict.fromkeys(("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), _FLAG),
-    **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down"), _FLAG),
+    **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down", "all_containers"), _FLAG),
 }
 """The form of every field of a step, by field name."""
 

@@ -20,12 +20,16 @@ def update_rollout(forecast: Forecast, workload: str, **changes: Any) -> Forecas
     return replace(forecast, rollout=replace(forecast.rollout, **changes))
 
 
-def forecast_set_env(forecast: Forecast, workload: str, variable: str, value: str) -> Impact:
-    """Forecast ``kubectl set env``. It starts a rollout only if the value differs from the template's."""
-    rollout = forecast.rollout
-    if rollout is None or workload != CENTRAL or (variable, value) in rollout.env:
+def forecast_set_env(
+    forecast: Forecast, workload: str, variable: str, value: str, *, all_containers: bool = False
+) -> Impact:
+    """Forecast ``kubectl set env``. It starts a rollout only if the value differs in a container that it selects."""
+    if forecast.rollout is None or workload != CENTRAL:
         return Impact(forecast, forecast)
-    return forecast_new_template(replace(forecast, rollout=rollout.with_variable(variable, value)), workload)
+    changed = forecast.rollout.with_variable(variable, value, all_containers=all_containers)
+    if changed == forecast.rollout:
+        return Impact(forecast, forecast)
+    return forecast_new_template(replace(forecast, rollout=changed), workload)
 
 
 def forecast_new_template(forecast: Forecast, workload: str) -> Impact:

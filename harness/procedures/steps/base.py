@@ -289,6 +289,14 @@ def optional_field(default: Any) -> Any:
     return field(default=default, metadata={"later": True})
 
 
+def identify_step(step: Step) -> dict[str, Any]:
+    """Return the data that identifies ``step`` in a digest, an approval or the name of a mutation.
+
+    It omits ``SetEnv.all_containers``, which the steps of earlier releases lack regardless of their commands.
+    """
+    return {name: value for name, value in step.as_dict().items() if name != "all_containers"}
+
+
 def _to_json_value(value: Any) -> Any:
     if isinstance(value, Database):
         return value.value

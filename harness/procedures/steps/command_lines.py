@@ -8,6 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster._backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
+from harness.cluster.names import get_chart_container
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
@@ -124,6 +125,22 @@ def list_pods_on(view: ClusterView, node: str) -> str:
 def rollout_command(view: ClusterView, verb: str, workload: str) -> str:
     """Return a ``kubectl rollout`` command for a Deployment."""
     return f"kubectl rollout {verb} {word(f'deployment/{workload}')} -n {word(view.namespace)}"
+
+
+def set_env_command(view: ClusterView, kind: str, name: str, assignment: str, *, all_containers: bool = False) -> str:
+    """Return a ``kubectl set env`` command for the main container of a workload. ``assignment`` is already quoted."""
+    command = f"kubectl set env {word(f'{kind.lower()}/{name}')} -n {word(view.namespace)}"
+    if all_containers:
+        return f"{command} {assignment}"
+    return f"{command} -c {word(find_main_container(view, name))} {assignment}"
+
+
+def find_main_container(view: ClusterView, name: str) -> str:
+    """Return the container of the workload ``name`` that has the addresses. Assume the chart's if it is unknown."""
+    workload = view.workload(name)
+    if workload is not None and workload.container:
+        return workload.container
+    return get_chart_container(name)
 
 
 def run_via_plugin(view: ClusterView, database: Database, verb: str) -> str:
@@ -250,18 +267,12 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
     resume, pause = rollout_command(view, "resume", CENTRAL), rollout_command(view, "pause", CENTRAL)
     if new_node and node is not None:
         return (*commands, tag(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}", PodDeletion()))
-    victim_node = view.node(victim.node) if victim is not None and victim.node is not None else None
-    # Wait for the new pod, unless the old pod's node is down. That pod never finishes terminating, so the other branch
-    # waits for a fixed time.
-    if victim is None or victim.node is None or (victim_node is not None and victim_node.ready):
-        where = f"-n {word(view.namespace)}"
-        status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
-        listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
-        # Wait for a new pod to appear, because the old pod may stay Terminating for longer than minReadySeconds.
-        wait_for_new_pod = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
-        commands += [f"pods=$({listed})", tag(f"{resume} && {wait_for_new_pod}; {pause}", PodDeletion())]
-    else:
-        commands.append(tag(f"{resume} && sleep 10; {pause}", PodDeletion()))
+    where = f"-n {word(view.namespace)}"
+    status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
+    listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
+    # Wait for a new pod to appear, because the old pod can stay Terminating for long, and forever on a dead node.
+    wait_for_new_pod = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
+    commands += [f"pods=$({listed})", tag(f"{resume} && {wait_for_new_pod}; {pause}", PodDeletion())]
     if node is not None:
         commands.append(_wait_until_ready(view, node, transfer))
     return tuple(commands)

@@ -9,16 +9,24 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, rollout_order
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload, other_containers, rollout_order
 from harness.cluster._ovs_restart.unused_lists import is_unused
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.executor import Executor, Reply, WaitTimeout, set_env_in_all_containers
 from harness.procedures.steps import _rollout_forecast as rollout_forecast
 from harness.procedures.steps import kubectl_ko
-from harness.procedures.steps.base import PlanPhase, Problem, Removal, ResourceAccess, Step, require_node_arguments
-from harness.procedures.steps.command_lines import placeholder, run_via_plugin
+from harness.procedures.steps.base import (
+    PlanPhase,
+    Problem,
+    Removal,
+    ResourceAccess,
+    Step,
+    optional_field,
+    require_node_arguments,
+)
+from harness.procedures.steps.command_lines import placeholder, run_via_plugin, set_env_command
 from harness.procedures.steps.projection import with_central_pods, with_label, with_scheduled_pods, with_workload
 from harness.util.quoting import format_assignment, word
 
@@ -307,8 +315,12 @@ class Scale(Step):
             victims = rollout_order.scale_in_victims(with_central_pods(view, pods), central)
             pods = [pod for pod in pods if pod is not next(iter(victims), None)]
         for _ in range(self.replicas - len(active)):
-            env = active[0].env if active else central.env
-            pods.append(Pod(placeholder("NEW POD"), CENTRAL, None, None, "Pending", ready=False, env=env))
+            # During a rollout, Kubernetes adds the pod to the largest ReplicaSet.
+            source: Pod | Workload = max(
+                active, key=lambda pod: sum(pod.env == other.env for other in active), default=central
+            )
+            pending = Pod(placeholder("NEW POD"), CENTRAL, None, None, "Pending", ready=False, env=source.env)
+            pods.append(replace(pending, other_addresses=source.other_addresses))
         return with_scheduled_pods(
             with_central_pods(with_workload(view, replace(central, replicas=self.replicas)), pods)
         )
@@ -321,6 +333,9 @@ class Scale(Step):
 class SetEnv(Step):
     """Run ``kubectl set env``, which starts a rollout unless the workload is paused or uses the OnDelete strategy.
 
+    With ``all_containers``, the command names no container, as in the Kube-OVN documentation. It then also changes the
+    init containers, so setting the old value again does not restore the old pod template.
+
     ``restarts_members`` has no effect. It is stored only because it is part of the digest of saved plans.
     """
 
@@ -329,6 +344,7 @@ class SetEnv(Step):
     variable: str
     addresses: tuple[str, ...]
     restarts_members: bool = False
+    all_containers: bool = optional_field(False)
     heading = "set {0.variable} of {0.workload}"
     done = '{0.variable} of {0.workload} is "{0.value}"'
     ends_itself = True
@@ -346,15 +362,27 @@ class SetEnv(Step):
         return self._build_command(view, current.env.get(self.variable, "") if current is not None else "<BEFORE>")
 
     def _build_command(self, view: ClusterView, value: str) -> str:
-        ref = word(f"{self.kind.lower()}/{self.workload}")
-        return f"kubectl set env {ref} -n {word(view.namespace)} {format_assignment(self.variable, value)}"
+        assignment = format_assignment(self.variable, value)
+        return set_env_command(view, self.kind, self.workload, assignment, all_containers=self.all_containers)
 
     def satisfied(self, view: ClusterView) -> bool:
         # Plans of earlier releases update ovs-ovn-dpdk, which would restart its switches for nothing.
         if self.origin is None and is_unused(self.workload, self.variable):
             return True
         workload = view.workload(self.workload)
-        return workload is not None and workload.env.get(self.variable) == self.value
+        return workload is not None and not self.changes_template(workload)
+
+    def changes_template(self, workload: Workload) -> bool:
+        """Return whether the command changes the pod template of ``workload``."""
+        changed = self.apply_to(workload)
+        return (changed.env, changed.other_addresses) != (workload.env, workload.other_addresses)
+
+    def apply_to(self, workload: Workload) -> Workload:
+        """Return ``workload`` after the command."""
+        others = workload.other_addresses
+        if self.all_containers:
+            others = other_containers.with_variable(others, self.variable, self.value)
+        return replace(workload, env={**workload.env, self.variable: self.value}, other_addresses=others)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.workload(self.workload) is None:
@@ -362,12 +390,15 @@ class SetEnv(Step):
         return None
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        executor.set_env(self.kind, self.workload, self.variable, self.value)
+        if self.all_containers:
+            set_env_in_all_containers(executor, self.kind, self.workload, self.variable, self.value)
+        else:
+            executor.set_env(self.kind, self.workload, self.variable, self.value)
 
     def after(self, view: ClusterView) -> ClusterView:
         if (before := view.workload(self.workload)) is None or is_unused(self.workload, self.variable):
             return view
-        return with_workload(view, replace(before, env={**before.env, self.variable: self.value}))
+        return with_workload(view, self.apply_to(before))
 
     def touches(self) -> ResourceAccess:
         """Return the resources that the step reads and writes.
@@ -380,7 +411,9 @@ class SetEnv(Step):
         return frozenset({"paused", "minReadySeconds", "labels"}), written | {"raft nb", "raft sb"}
 
     def impact(self, forecast: Forecast) -> Impact:
-        return rollout_forecast.forecast_set_env(forecast, self.workload, self.variable, self.value)
+        return rollout_forecast.forecast_set_env(
+            forecast, self.workload, self.variable, self.value, all_containers=self.all_containers
+        )
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar, cast
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, ServerEntry
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, ServerEntry
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
@@ -64,6 +64,11 @@ class Cordon(Step):
         require_node_commands(executor).cordon(self.node, self.unschedulable)
 
 
+def _unschedule(pod: Pod) -> Pod:
+    """Return the Pending pod that replaces ``pod`` if no node is free."""
+    return replace(pod, node=None, address=None, phase="Pending", ready=False, restarts=0, reason="")
+
+
 @dataclass(frozen=True)
 class DeletePod(Step):
     """Delete the ovn-central pod on a node with ``kubectl delete pod``, and wait until it is gone."""
@@ -81,9 +86,7 @@ class DeletePod(Step):
         if view.node(self.node) in view.labelled() or not view.knows(Fact.LABELLED):
             return view
         pods = view.pods_of(CENTRAL)
-        return with_central_pods(
-            view, (replace(pod, node=None, ready=False) if pod.node == self.node else pod for pod in pods)
-        )
+        return with_central_pods(view, (_unschedule(pod) if pod.node == self.node else pod for pod in pods))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if (pod := view.central_pod(self.node)) is None:

@@ -56,6 +56,7 @@ def predict_replacement(view: ClusterView, central: Workload, victim: Pod) -> Po
         env=central.env,
         template=next(templates, f"predicted-{now}"),
         behind=False,
+        other_addresses=central.other_addresses,
         annotations={},
         created=now,
         ready=True,

@@ -353,7 +353,7 @@ class AwaitNotReady(Goal):
         return with_central_pods(view, pods)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        if (pod := view.central_pod(self.node)) is None:
+        if (pod := view.central_pod(self.node)) is None or pod.phase == "Pending":  # Only Running pods are looked up.
             return (f"{lines.list_pods_on(view, self.node)}  # {CONDITION_PREFIX}the pod is NotReady or deleted",)
         where, name = f"-n {word(view.namespace)}", word(pod.name)
         # The pod stays Ready if its servers have bootstrapped their own cluster. Delete it in that case, because the

@@ -54,6 +54,7 @@ from harness.procedures.steps.projection import (
     projected_time,
     with_central_pods,
 )
+from harness.procedures.steps.surplus_test import build_surplus_test
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
 from harness.util.tagged_text import tag
@@ -775,14 +776,9 @@ class ScaleIn(Scale):
     changed = "REMOVE-ORDER"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        """Return a command that first waits until the number of Ready pods equals the target replica count.
-
-        Kubernetes may delete any NotReady pod, so only the pods that are to be removed may be NotReady.
-        """
+        """Return a command that first waits until a scale-down would delete only surplus pods."""
         (scale,) = super().commands(view)
-        query = f"kubectl get deployment {word(self.workload)} -n {word(view.namespace)}"
-        ready = f"$({query} -o 'jsonpath={{.status.readyReplicas}}')"
-        return (f'until [ "{ready}" = {self.replicas} ]; do sleep 5; done; {scale}',)
+        return (f"until {build_surplus_test(view.namespace, self.workload, self.replicas)}; do sleep 5; done; {scale}",)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if (workload := view.workload(self.workload)) is None:

@@ -194,11 +194,16 @@ def has_node_ips(view: ClusterView, value: str) -> str:
 
 
 def are_pods_updated(view: ClusterView) -> str:
-    """Return a test that every running pod has the Deployment's NODE_IPS, unless it is terminating."""
+    """Return a test that every running pod has the Deployment's template, unless it is terminating.
+
+    The Deployment's status covers the whole template. NODE_IPS is compared too, because the status can lag behind.
+    """
     row = f'{{range .items[*]}}{{.metadata.deletionTimestamp}}={{{_NODE_IPS}}}{{"\\n"}}{{end}}'
     where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector status.phase=Running"
     outdated = f'echo "$rows" | grep ^= | grep -vFx "=$({_read_node_ips(view)})"'
-    return f"rows=$(kubectl get pod {where} -o 'jsonpath={row}') && ! {outdated}"
+    updated = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o 'jsonpath={{.status.updatedReplicas}}'"
+    are_counted = f'[ "$(echo "$rows" | grep -c ^=)" -le "0$({updated})" ]'
+    return f"rows=$(kubectl get pod {where} -o 'jsonpath={row}') && ! {outdated} && {are_counted}"
 
 
 def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[str] | None) -> str:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, rollout_order
 from harness.cluster._reversible import can_roll_back
@@ -42,6 +43,7 @@ IRREVERSIBLE_STEPS: dict[type[Step], str] = {
 _RETIRING_STEPS = (steps.Drain, steps.StopMachine, steps.DeleteNode)
 """The steps after which the old node cannot run a member again."""
 _RUN_REVERSE_PLAN = "run the reverse plan"
+_COLLECT_COMMANDS = ("ovnswap collect >collect.sh", "sh collect.sh >cluster.txt")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,11 +54,13 @@ class Rollback:
         command: A shell command that undoes all steps so far.
         advice: The instruction to follow if no such command is safe.
         needs_reverse_plan: Whether ``advice`` refers to the commands of :func:`format_reverse_commands`.
+        needs_spare: Whether ``advice`` also refers to the plan that replaces the new node with another spare.
     """
 
     command: str = ""
     advice: str = ""
     needs_reverse_plan: bool = False
+    needs_spare: bool = False
 
     @property
     def restores_members(self) -> bool:
@@ -68,6 +72,7 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
     reversible = _count_reversible_steps(plan)
     commands = _build_undo_commands(plan, view)
     refusals = (_find_steps_before_join(plan, view), _find_steps_without_reverse_plan(plan, view, reversible))
+    with_spare = _find_steps_with_spare(plan, view) if reversible == len(plan.steps) else range(0)
     rollbacks, has_changed_cluster = [], False
     for index, step in enumerate(plan.steps):
         has_changed_cluster = has_changed_cluster or _needs_rollback(step)
@@ -82,6 +87,9 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
             rollback = Rollback(advice=advice, needs_reverse_plan=True)
         else:
             rollback = Rollback(advice=_RUN_REVERSE_PLAN, needs_reverse_plan=True)
+        if index in with_spare and plan.new is not None:
+            advice = f"if {clean(plan.new.node)} has failed, use another spare. Otherwise, {rollback.advice}"
+            rollback = replace(rollback, advice=advice, needs_spare=True)
         rollbacks.append(rollback)
     return tuple(rollbacks)
 
@@ -90,18 +98,30 @@ def format_reverse_commands(plan: Plan, export: str) -> tuple[str, ...]:
     """Return the commands that write the reverse plan to the file ``export``, or () if there is no reverse plan."""
     if not _count_reversible_steps(plan):
         return ()
-    return (
-        "ovnswap collect >collect.sh",
-        "sh collect.sh >cluster.txt",
-        f"ovnswap plan {_format_reverse_arguments(plan)} cluster.txt -f {export}",
-    )
+    return (*_COLLECT_COMMANDS, f"ovnswap plan {_format_reverse_arguments(plan)} cluster.txt -f {export}")
 
 
 def format_standalone(plan: Plan, rollback: Rollback) -> str:
     """Format ``rollback`` for output that has no header, and so must include the commands of the reverse plan."""
-    if rollback.needs_reverse_plan:
-        return f"{rollback.advice}: {' && '.join(format_reverse_commands(plan, 'rollback.md'))}"
-    return rollback.command or rollback.advice
+    if not rollback.needs_reverse_plan:
+        return rollback.command or rollback.advice
+    text = f"{rollback.advice}: {' && '.join(format_reverse_commands(plan, 'rollback.md'))}"
+    if rollback.needs_spare:
+        text += f" (for another spare, the last command is: {_format_spare_command(plan, 'spare.md')})"
+    return text
+
+
+def format_spare_commands(plan: Plan, view: ClusterView, export: str) -> tuple[str, ...]:
+    """Return the commands that plan the replacement of a failed new node, or () if no rollback refers to them."""
+    if _count_reversible_steps(plan) < len(plan.steps) or not _find_steps_with_spare(plan, view):
+        return ()
+    return (*_COLLECT_COMMANDS, _format_spare_command(plan, export))
+
+
+def _format_spare_command(plan: Plan, export: str) -> str:
+    request = PlanRequest.from_plan(plan)
+    request = replace(request, node=request.spare, spare="SPARE", mend=False, at_once=0)
+    return f"ovnswap plan {clean(request.quoted_arguments)} cluster.txt -f {export}"
 
 
 def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
@@ -112,6 +132,9 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
     lines = []
     if plan.old is not None:
         lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.")
+    kicks = _find_indexes(plan, steps.Remove)
+    if kicks and plan.procedure == ProcedureName.GUARDED and not _is_old_node_down(plan, view):
+        lines.append(f"If step {kicks[0] + 1} stops before its kick, run the reverse plan without continuing.")
     if before_join := _find_steps_before_join(plan, view):
         command = f"ovnswap apply {_format_reverse_arguments(plan)} {CLUSTER_OPTIONS}"
         lines.append(
@@ -126,10 +149,13 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
 
 
 def describe_lasting_effects(plan: Plan) -> list[str]:
-    """Return the lines about the point of no return, the backup and the cleanup steps, which hold for every route."""
+    """Return the lines about the first irreversible step, the backup and the cleanup steps, for every route."""
     numbered, lines = [*enumerate(plan.steps, 1)], []
     for number, step in [pair for pair in numbered if type(pair[1]) in IRREVERSIBLE_STEPS][:1]:
-        lines.append(f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}")
+        if number <= _count_reversible_steps(plan):
+            lines.append(f"After step {number} ({step.title}), a rollback adds the node as a new server.")
+        else:
+            lines.append(f"Point of no return: step {number}, {step.title}. {IRREVERSIBLE_STEPS[type(step)]}")
     for number, _ in [pair for pair in numbered if isinstance(pair[1], steps.Backup)][:1]:
         lines.append(f"Step {number} takes a backup. To restore it, use `ovnswap plan restore FILE {CLUSTER_OPTIONS}`.")
     for number, step in numbered:
@@ -167,18 +193,60 @@ def _count_reversible_steps(plan: Plan) -> int:
 def _find_steps_without_reverse_plan(plan: Plan, view: ClusterView, reversible: int) -> range:
     """Return the indexes of the steps at which the reverse plan may be refused. It is allowed after the next step.
 
-    The old node cannot be added again while it is a member that is down, or while the pod of its kicked servers still
-    runs. Both states are over when the rollout ends. The intermediate states of other procedures are unknown.
+    The old node cannot be added again between its two kicks. If it is down, its kicked servers could also restart until
+    the rollout ends. So could those of a node that NODE_IPS still lists, as in a cluster with one or two members. The
+    intermediate states of other procedures are unknown.
     """
     if plan.procedure != ProcedureName.GUARDED:
         return range(reversible - 1)
     if plan.old is None:
         return range(0)
-    ends = [index for index, step in enumerate(plan.steps) if isinstance(step, steps.ResumeRollout | steps.Remove)]
-    end = max(ends, default=0)
-    if not all(plan.old.address in health.live_hosts(view, database) for database in DATABASES):
+    end = max(_find_indexes(plan, steps.ResumeRollout, steps.Remove), default=0)
+    if _is_old_node_down(plan, view):
         return range(end)
-    return range(next((index for index, step in enumerate(plan.steps) if _stops_old_member(step)), end), end)
+    kicks = _find_indexes(plan, steps.Remove)
+    if _is_listed_at_kick(plan, plan.old.address):
+        return range(min(kicks, default=end), end)
+    return range(min(kicks, default=0), max(kicks, default=0))
+
+
+def _is_listed_at_kick(plan: Plan, address: str) -> bool:
+    """Return whether the plan kicks the node at ``address`` before it has removed that address from NODE_IPS."""
+    before_kick = takewhile(lambda step: not isinstance(step, steps.Remove), plan.steps)
+    lists = [step.addresses for step in before_kick if isinstance(step, steps.SetEnv) and _sets_node_ips(step)]
+    return not lists or address in lists[-1]
+
+
+def _find_indexes(plan: Plan, *kinds: type[Step]) -> list[int]:
+    return [index for index, step in enumerate(plan.steps) if isinstance(step, kinds)]
+
+
+def _is_old_node_down(plan: Plan, view: ClusterView) -> bool:
+    """Return whether the old node has failed. ``view`` may show it after the plan has stopped or kicked it."""
+    if plan.old is None:
+        return False
+    node = view.node(plan.old.node)
+    if node is None or not node.ready:
+        return True
+    if node not in view.labelled():
+        return False
+    address = plan.old.address
+    return any(address in set(health.member_hosts(view, db)) - set(health.live_hosts(view, db)) for db in DATABASES)
+
+
+def _find_steps_with_spare(plan: Plan, view: ClusterView) -> range:
+    """Return the indexes of the steps at which a failed new node is replaced with another spare.
+
+    That is the only remedy if the old node is down too. It applies as soon as NODE_IPS lists the new node.
+    """
+    if plan.procedure != ProcedureName.GUARDED or plan.new is None or not _is_old_node_down(plan, view):
+        return range(0)
+    updates = (index for index, step in enumerate(plan.steps) if _sets_node_ips(step))
+    return range(next(updates, len(plan.steps)), len(plan.steps))
+
+
+def _sets_node_ips(step: Step) -> bool:
+    return isinstance(step, steps.SetEnv) and step.workload == CENTRAL
 
 
 def _find_steps_before_join(plan: Plan, view: ClusterView) -> range:
@@ -190,12 +258,8 @@ def _find_steps_before_join(plan: Plan, view: ClusterView) -> range:
         return range(0)
     numbered = [*enumerate(plan.steps)]
     join = next((index for index, step in numbered if isinstance(step, steps.RollNextPod) and step.newcomer), 0)
-    updates = (index for index, step in numbered if isinstance(step, steps.SetEnv) and step.workload == CENTRAL)
+    updates = (index for index, step in numbered if _sets_node_ips(step))
     return range(next(updates, 0), join)
-
-
-def _stops_old_member(step: Step) -> bool:
-    return isinstance(step, steps.Remove) or (isinstance(step, steps.RollNextPod) and bool(step.leaver))
 
 
 def _build_undo_commands(plan: Plan, view: ClusterView) -> list[str]:

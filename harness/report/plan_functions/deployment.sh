@@ -53,7 +53,22 @@ release() {
 resume() (
   old=$(old_pods)
   [ -z "$old" ] || fail "cannot resume the rollout with outdated pods: $old"
-  release
+  until_so 60 'every pod to be updated' uncounted_pods && release
+)
+
+# uncounted_pods: print a reason to wait unless Kubernetes counts every
+# scheduled pod as updated. Unlike old_pods, it compares the whole template.
+uncounted_pods() (
+  rows=$(pods) || query_failed "$rows"
+  versions='{.metadata.generation} {.status.observedGeneration}'
+  state=$(central "$versions {.status.updatedReplicas}") ||
+    query_failed 'error: failed to read ovn-central'
+  # shellcheck disable=SC2086 # Word splitting is intended.
+  set -- $state
+  [ "$1" = "$2" ] || query_failed 'the status of ovn-central is not current'
+  [ "$(echo "$rows" | awk -F'|' '$2 && $7 == ""' | wc -l)" -le "${3:-0}" ] ||
+    echo 'the pod template has another change, so resuming would restart' \
+      'members without health checks -> create a new plan'
 )
 
 # scale_in_blocker REPLICAS: print a reason to wait if scaling down would delete
@@ -63,7 +78,7 @@ scale_in_blocker() (
   rows=$(pods) || query_failed "$rows"
   echo "$rows" | awk -F'|' -v n="$1" -v old=" $old_ips " '
     $7 == "" && $5 == "True" && index(old, " " $3 " ") { is_old_ready = 1 }
-    $7 == "" { all++; size[$8]++; idle[$8] += $5 != "True" }
+    $7 == "" { all++; size[$8 "|" $9]++; idle[$8 "|" $9] += $5 != "True" }
     $7 == "" { ready += $5 == "True"; unscheduled += $2 == "" }
     END {
       for (set in size) if (size[set] > most) most = size[set]

@@ -1,13 +1,15 @@
 # Query Kubernetes and the servers.
 
-# pods [stopped]: print NAME|NODE|IP|PHASE|READY|SINCE|DELETED|NODE_IPS for each
-# ovn-central pod. An empty list is an error unless the argument is given.
+# pods [stopped]: print NAME|NODE|IP|PHASE|READY|SINCE|DELETED|NODE_IPS|COPY for
+# each ovn-central pod. COPY is the NODE_IPS of its init containers. An empty
+# list is an error unless the argument is given.
 pods() (
   ready='{.status.conditions[?(@.type=="Ready")]'
   row='{.metadata.name}|{.spec.nodeName}|{.status.podIP}|{.status.phase}|'
   row="$row$ready.status}|$ready.lastTransitionTime}|"
-  row="$row{.metadata.deletionTimestamp}|{.spec.containers[*]"
-  row="$row.env[?(@.name==\"NODE_IPS\")].value}"
+  list='[*].env[?(@.name=="NODE_IPS")].value}'
+  row="$row{.metadata.deletionTimestamp}|{.spec.containers$list"
+  row="$row|{.spec.initContainers$list"
   rows=$(k get pod -l app=ovn-central \
     -o "jsonpath={range .items[*]}$row{\"\\n\"}{end}") ||
     query_failed 'error: failed to list the ovn-central pods'

@@ -1,10 +1,13 @@
 # Replace the ovn-central pods one at a time.
 
-# old_pods: print the pods whose NODE_IPS differs from the Deployment's.
+# old_pods: print the pods whose NODE_IPS differs from the Deployment's. That
+# includes the copy which kubectl set env without -c puts in init containers.
 old_pods() (
   rows=$(pods) || query_failed "$rows"
-  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
-  echo "$rows" | awk -F'|' -v new="$new" '$7 == "" && $8 "" != new ""'
+  at='{.spec.template.spec' list='[*].env[?(@.name=="NODE_IPS")].value}'
+  new=$(central "$at.containers$list|$at.initContainers$list") &&
+    [ -n "${new%%|*}" ] || query_failed 'error: failed to read NODE_IPS'
+  echo "$rows" | awk -F'|' -v new="$new" '$7 == "" && $8 "|" $9 != new'
 )
 
 # unreplaced COUNT: print a reason to wait, unless at most COUNT outdated pods

@@ -75,16 +75,45 @@ lock_holder() (
     "or reboot has ended: ovnswap lock release --run-id $id"
 )
 
-# note STATE: record progress on the Lease ovnswap, as ovnswap apply does, so
-# that ovnswap status can show it. The records of other runs are kept.
-note() (
+# check_permissions: fail unless the API server allows all of $permissions.
+check_permissions() { pinned until_so 30 'the permissions' denied_requests; }
+
+denied_requests() (
+  denied=''
+  for request in $permissions; do
+    verb=${request%%:*} resource=${request#*:}
+    set -- "$verb" "${resource%%[/@]*}"
+    case $resource in */*) part=${resource#*/} && set -- "$@" \
+      "--subresource=${part%@*}" ;; esac
+    case $resource in *@cluster) set -- "$@" --all-namespaces ;; esac
+    answer=$(k auth can-i "$@" 2>&1) && continue
+    printf '%s\n' "$answer" | grep -Eq '^no( |$)' || query_failed "$answer"
+    denied="$denied, $verb ${resource%@*}"
+  done
+  [ -z "$denied" ] || give_up "missing RBAC permissions:${denied#,} ->" \
+    "apply ovnswap's ci/rbac.yaml, and bind its roles to your user"
+)
+
+# note STATE: record the progress, and warn the first time that this fails.
+note() {
+  record_progress "$1" || [ -n "$is_unrecorded" ] || {
+    is_unrecorded=yes
+    warn 'failed to record the progress on the Lease ovnswap, so ovnswap' \
+      'status, resume and abort may not know this run -> check that you can' \
+      'create and patch Leases. To roll back, follow the undo comments'
+  }
+}
+
+# record_progress STATE: save the run on the Lease ovnswap, as ovnswap apply
+# does. The records of other runs are kept.
+record_progress() (
   [ -n "$changes" ] && [ -n "$verified_uid" ] || exit 0
   export KUBECONFIG="$ovnswap_kubeconfig"
   # Before a step runs, the cluster has just been verified.
   [ "$1" = running ] || [ "$(query_uid)" = "$verified_uid" ] || exit 0
   path="{.metadata.annotations['ovnswap/runs']}"
   runs=$(k get lease ovnswap -o "jsonpath=$path") ||
-    kubectl -n "$ns" create -f - <<END || exit 0 # Keep unread records.
+    kubectl -n "$ns" create -f - <<END || exit 1 # Keep unread records.
 {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
  "metadata": {"name": "ovnswap"}, "spec": {}}
 END
@@ -99,8 +128,8 @@ END
 phase() {
   [ "$1" -le "$next" ] || return 0
   title=$2
-  # Check the lock first, so that a refusal is not recorded as a stopped run.
-  if { [ -n "$changes" ] || check_lock; } &&
+  # Check these first, so that a refusal is not recorded as a stopped run.
+  if { [ -n "$changes" ] || { check_permissions && check_lock; }; } &&
     { [ "$1" -lt "$next" ] || person "$2"; }; then
     changes=yes
     return 0

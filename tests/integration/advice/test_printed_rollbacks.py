@@ -24,9 +24,9 @@ from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.paths import RELEASED_DIR, ROOT
-from tests.support.safety_rules.routes import Task, follow_runbook, run_runbook, run_script
+from tests.support.safety_rules.routes import follow_runbook, run_runbook, run_script
 from tests.support.truth import rollbacks
-from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial
+from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps
 from tests.support.truth.terminal import Terminal
 
 REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 31)
@@ -36,32 +36,15 @@ CHANGES = (
     *(REMOVE, ADD, REPLACE),
     *(Change("remove", 5, 27), Change("add", 5, 27), Change("replace", 5, 33)),
 )
-IN_CI = {(REMOVE, 7), (REMOVE, 11), (REPLACE, 20), (GROW, 14)}
-"""One stop for each kind of rollback, and the two at which the old NODE_IPS lacks a member."""
+IN_CI = {(REMOVE, 7), (REMOVE, 11), (REPLACE, 18), (REPLACE, 20), (GROW, 14)}
+"""One stop for each kind of rollback, the two at which the old NODE_IPS lacks a member, and the first node's return."""
+IN_CI |= {(CHANGES[0], 7), (CHANGES[-1], 21)}  # NODE_IPS still lists the kicked node, or most pods have been replaced.
 STOPS = [
     pytest.param(change, number, id=f"{change}-{number}", marks=[pytest.mark.unsampled] * ((change, number) in IN_CI))
     for change in CHANGES
     for number in range(1, change.length + 1)
 ]
 OLD_KUBERNETES = Versions((1, 20), "v1.13.15", "3.3.5")
-
-
-def render(trial: Trial, export) -> str:
-    return export(trial.plan, trial.plan.forecast(trial.view), trial.view)
-
-
-def run_steps(trial: Trial, route, first: int, last: int) -> None:
-    directory = trial.directory / f"from-{first}"
-    directory.mkdir()
-    if first <= last:
-        assert route(Task(trial.lab, trial.plan, trial.view, range(first, last + 1), 10 * STEP_TIMEOUT, directory))
-
-
-def roll_back(trial: Trial, route, instruction: Instruction, stopped_at: int) -> list[str]:
-    """Follow ``instruction``, and return the problems that remain."""
-    run_steps(trial, route, stopped_at + 1, instruction.continue_through)
-    rollbacks.follow(trial, instruction)
-    return trial.find_damage() + trial.find_differences()
 
 
 @pytest.mark.parametrize(("change", "number"), STOPS)

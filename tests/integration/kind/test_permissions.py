@@ -9,6 +9,7 @@ import pytest
 
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
+from tests.support.export_requests import EXPORT_ONLY_PERMISSIONS
 from tests.support.kind.objects import objects
 from tests.support.kind.operators import CommandResult, Operator
 from tests.support.kind.restricted_users import Permission, Users, is_allowed, shipped_permissions
@@ -23,7 +24,9 @@ def test_apply_is_refused_for_each_missing_permission(
     permissions = tuple(
         granted
         for granted in shipped_permissions()
-        if granted.resource != "pods/log" and granted.group not in ("kubeovn.io", "kubevirt.io")
+        if granted.resource != "pods/log"
+        and granted.group not in ("kubeovn.io", "kubevirt.io")
+        and (granted.verb, granted.resource, granted.group) not in EXPORT_ONLY_PERMISSIONS
     )
     assert len(permissions) > 15
     before = objects(shared_lab)

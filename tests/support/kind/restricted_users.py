@@ -42,9 +42,11 @@ class Permission:
 
 
 def shipped_permissions() -> tuple[Permission, ...]:
-    """Return each distinct permission that the roles in ``ci/rbac.yaml`` grant."""
+    """Return each distinct permission that the roles in ``ci/rbac.yaml`` grant to their service account."""
     permissions = {}
     for item in yaml.safe_load_all(SHIPPED.read_text(encoding="utf-8")):
+        if item["metadata"]["name"] == "ovnswap-retire":  # This role has no binding.
+            continue
         for rule in item.get("rules") or []:
             for group in rule["apiGroups"]:
                 for resource in rule["resources"]:

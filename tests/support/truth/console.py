@@ -152,6 +152,8 @@ class ExtendedShell(OperatorShell):
                     call.say(lab.rollout_status(kind, name).message + "\n")
                 except StepFailed as error:
                     return call.fail(error.seen)
+            case ["auth", "can-i", *_]:
+                call.say("yes\n")
             case ["create"]:  # The script creates the Lease that stores the run records.
                 lab.notes.append("")
             case ["get", "lease", _] if "ovnswap/expires" in form:
@@ -160,7 +162,7 @@ class ExtendedShell(OperatorShell):
             case [verb, "lease", _, *notes]:
                 lab.notes += [note.partition("=")[2] for note in notes if lab.notes and verb == "annotate"]
                 call.say("".join(lab.notes[-1:]))
-                return int(not lab.notes)
+                return int(not lab.notes and "ignore-not-found" not in options)
             case ["annotate", "pod", *changes] if "selector" in options:
                 for pod in (await said("get", "pod", "-o", "name", without=("overwrite",))).split():
                     call.say(await said("annotate", pod, *changes, without=("selector",)))

@@ -14,6 +14,7 @@ import pytest
 
 from harness.cli.commands import plan as plan_command
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
@@ -21,7 +22,7 @@ from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
-from tests.support.safety_rules.routes import follow_runbook
+from tests.support.safety_rules.routes import Task, follow_runbook
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import describe_quorum_loss
@@ -32,6 +33,8 @@ IDLE_SECONDS = 600.0
 """The time between the rollback and the check. A member that cannot restart has failed its probes by then."""
 READING_SECONDS = 20.0
 """The time between the stop and the rollback."""
+DETECTION_SECONDS = 90.0
+"""The time after which Kubernetes reports a dead node as NotReady."""
 MAX_ACCEPTED_OUTAGE = 120
 """The seconds without quorum that ``--accept-stall`` explains. They cover the restarts of a change and its reverse."""
 
@@ -44,9 +47,10 @@ class Change:
     members: int
     length: int
     versions: Versions = Versions((1, 36), "v1.16.2", "3.5.4")  # noqa: RUF009 - Versions is immutable.
+    is_old_dead: bool = False
 
     def __str__(self) -> str:
-        return f"{self.verb}-{self.members}"
+        return f"{self.verb}-{self.members}" + ("-dead" if self.is_old_dead else "")
 
     @property
     def accepts_stall(self) -> bool:
@@ -58,11 +62,13 @@ class Trial:
 
     def __init__(self, change: Change, seed: int, directory: Path, *, tape: Tape | None = None) -> None:
         self.change, self.directory = change, directory
-        spec = ClusterSpec(members=change.members, spares=1, versions=change.versions)
-        *self._members, spare = spec.node_names()
+        spec = ClusterSpec(members=change.members, spares=1 + change.is_old_dead, versions=change.versions)
+        self._members, (spare, *self.spares) = spec.node_names()[: change.members], spec.node_names()[change.members :]
         old = self._members[seed % change.members]
         self.lab = Lab(spec, Tape(seed=seed) if tape is None else tape, since=0.0)
         self.lab.sleep(60.0)
+        if change.is_old_dead:
+            self.kill(old)
         nodes = {"remove": (old,), "add": (spare,), "replace": (old, spare)}[change.verb]
         self.request = PlanRequest("guarded", change.verb, *nodes, accept_stall=change.accepts_stall)
         self.view: ClusterView = self.lab.view()
@@ -72,12 +78,23 @@ class Trial:
         self.seconds_without_quorum = 0
         self._client = self.lab.client()
         self._client.start(sparing=True)
+        self._pods_while_paused: set[str] = set()
         self._sample_quorum()
 
     def close(self) -> None:
         self.lab.close()
 
+    def kill(self, node: str) -> None:
+        """Power ``node`` off, and wait until Kubernetes has noticed."""
+        assert self.lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        self.lab.sleep(DETECTION_SECONDS)
+
+    def _list_ready_pods(self) -> set[str]:
+        return {pod.name for pod in self.lab.kube.pods_of(CENTRAL) if pod.active and pod.ready}
+
     def _sample_quorum(self) -> None:
+        if self.lab.kube.deployments[CENTRAL].paused:
+            self._pods_while_paused = self._list_ready_pods()
         self.seconds_without_quorum += any(describe_quorum_loss(self.lab, database) for database in DATABASES)
         self.lab.kube.clock.call_later(1.0, self._sample_quorum)
 
@@ -92,15 +109,17 @@ class Trial:
                     settings[name] = sorted(variable["value"].split(","))
         for node in self.lab.spec.node_names():
             settings[node] = store.get("Node", "", node)["metadata"]["labels"].get(self.lab.label[0])
-        settings["pods"] = sorted(str(pod.node) for pod in self.lab.kube.pods_of(CENTRAL))
+        settings["pods"] = sorted(str(pod.node) for pod in self.lab.kube.pods_of(CENTRAL) if pod.active)
         return settings
 
     def find_damage(self) -> list[str]:
-        """Wait ten minutes. Return each loss of quorum or rows, and each member that does not run."""
+        """Wait ten minutes. Return each loss of quorum or rows, unguarded restart, and member that does not run."""
         self.lab.sleep(IDLE_SECONDS)
         history = self._client.stop()
         self.lab.sleep(10.0)
         damage = []
+        if restarted := self._pods_while_paused - self._list_ready_pods():
+            damage.append(f"{len(restarted)} members restarted without a guard, after the last resume")
         if self.seconds_without_quorum > (MAX_ACCEPTED_OUTAGE if self.change.accepts_stall else 0):
             damage.append(f"no quorum for {self.seconds_without_quorum} s")
         for database in DATABASES:
@@ -116,12 +135,16 @@ class Trial:
                 damage.append(f"{database} has lost {len(lost)} rows")
         return damage
 
+    def find_members(self) -> list[list[str]]:
+        """Return the nodes that run a connected server, for each database."""
+        servers = (self.lab.machines.servers(database) for database in DATABASES)
+        return [sorted(machine.name for machine, server in pairs if server.connected) for pairs in servers]
+
     def find_differences(self) -> list[str]:
         """Return the members and the settings that differ from those before the change."""
         now = self._read_settings()
         differences = [f"{name} is {now[name]}" for name, value in self._settings.items() if now[name] != value]
-        for database in DATABASES:
-            nodes = sorted(machine.name for machine, server in self.lab.machines.servers(database) if server.connected)
+        for database, nodes in zip(DATABASES, self.find_members(), strict=True):
             if nodes != sorted(self._members):
                 differences.append(f"{database} runs on {nodes}")
         return differences
@@ -168,9 +191,37 @@ def read_from_script(script: str, number: int) -> Instruction:
     return _parse_instruction(" ".join(undo.partition("undo:")[2].split()), commands)
 
 
+def read_spare_commands(export: str, number: int, spare: str) -> Instruction:
+    """Return the commands that a runbook or script offers at step ``number`` if the new node has failed."""
+    text = " ".join(re.sub(r"(?m)^#(?!#)|\\$", "", export).split())
+    assert re.search(rf" {number}\. (?:(?! {number + 1}\. ).)*has failed, use another spare", text)
+    (commands,) = re.findall(r"To use another spare, .*?(ovnswap collect .*? -f spare\.(?:md|sh sh spare\.sh))", text)
+    commands = commands.replace("SPARE", spare).replace("spare.", "rollback.")
+    return Instruction(reverse=tuple(re.split(r"(?: &&)? (?=sh |ovnswap )", commands)))
+
+
 def read_from_guide(lines: list[str]) -> Instruction:
     text = "".join(line.removeprefix("  to undo:").strip() for line in lines if line.startswith("  to undo:"))
     return _parse_instruction(text, text.partition("reverse plan: ")[2].split(" && "))
+
+
+def run_steps(trial: Trial, route, first: int, last: int) -> None:
+    """Run the steps ``first`` to ``last`` of the trial's plan with one of the operators in ``safety_rules.routes``."""
+    directory = trial.directory / f"from-{first}"
+    directory.mkdir()
+    if first <= last:
+        assert route(Task(trial.lab, trial.plan, trial.view, range(first, last + 1), 10 * STEP_TIMEOUT, directory))
+
+
+def render(trial: Trial, export) -> str:
+    return export(trial.plan, trial.plan.forecast(trial.view), trial.view)
+
+
+def roll_back(trial: Trial, route, instruction: Instruction, stopped_at: int) -> list[str]:
+    """Follow ``instruction``, and return the problems that remain."""
+    run_steps(trial, route, stopped_at + 1, instruction.continue_through)
+    follow(trial, instruction)
+    return trial.find_damage() + trial.find_differences()
 
 
 def follow(trial: Trial, instruction: Instruction) -> None:

@@ -92,7 +92,7 @@ class Terminal:
         if arguments[0] == "date":
             return type_line(self.lab, shlex.join(arguments))
         self.calls.append(arguments[1:])
-        self.lab.sleep(TAKES)
+        self.lab.sleep(0.0 if "can-i" in arguments else TAKES)
         if self.interrupt_after and self.interrupt_after in " ".join(arguments):
             self.interrupt_after = ""
             os.write(self._terminal, b"\x03")

@@ -336,10 +336,10 @@ def test_view_flags_ovn_central_if_external_template_change_is_pending(lab, real
 
 @pytest.mark.parametrize(
     ("min_ready", "updated", "behind"),
-    [(30, 2, [C]), (30, 3, []), (0, 2, [])],
+    [(30, 2, [C]), (30, 3, []), (0, 2, [C])],
     ids=["behind", "admission", "not our run"],
 )
-def test_pod_is_outdated_only_if_it_differs_and_controlled_rollout_is_incomplete(real, min_ready, updated, behind):
+def test_pod_is_outdated_only_if_it_differs_and_rollout_is_incomplete(real, min_ready, updated, behind):
     def set_min_ready(listing):
         for item in listing["items"]:
             is_central = item["metadata"]["name"] == CENTRAL

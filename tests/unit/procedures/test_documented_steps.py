@@ -47,12 +47,12 @@ AFTER = ("172.18.0.3", "172.18.0.4")
         (Label(NODE2, *LABEL), "kubectl label node kube-ovn-control-plane2 kube-ovn/role=master"),
         (Scale("ovn-central", 2), "kubectl scale deployment -n kube-system ovn-central --replicas=2"),
         (
-            SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER),
+            SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER, all_containers=True),
             'kubectl set env deployment/ovn-central -n kube-system NODE_IPS="172.18.0.3,172.18.0.4"',
         ),
         (
             SetEnv("DaemonSet", "ovs-ovn", "OVN_DB_IPS", AFTER),
-            'kubectl set env daemonset/ovs-ovn -n kube-system OVN_DB_IPS="172.18.0.3,172.18.0.4"',
+            'kubectl set env daemonset/ovs-ovn -n kube-system -c openvswitch OVN_DB_IPS="172.18.0.3,172.18.0.4"',
         ),
         (RolloutStatus("Deployment", "ovn-central"), "kubectl rollout status deployment/ovn-central -n kube-system"),
         (DeletePods("ovs"), "kubectl delete pod -n kube-system -lapp=ovs"),
@@ -71,7 +71,7 @@ def test_step_renders_documented_command(step: Step, line: str) -> None:
         (Unlabel(C, LABEL[0]), f"kubectl label node {C} kube-ovn/role=master"),
         (Scale("ovn-central", 2), "kubectl scale deployment -n kube-system ovn-central --replicas=3"),
         (
-            SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER),
+            SetEnv("Deployment", "ovn-central", "NODE_IPS", AFTER, all_containers=True),
             'kubectl set env deployment/ovn-central -n kube-system NODE_IPS="172.18.0.3,172.18.0.4,172.18.0.5"',
         ),
         (ListPods(), "nothing to undo"),

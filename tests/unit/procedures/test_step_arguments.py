@@ -52,7 +52,7 @@ VALID_VALUES: dict[str, tuple[object, object]] = {
     "name": ("notify", "check"),
     "arguments": (("echo",), ("echo", "other")),
     "timeout": (60, 30),
-    **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down"), (False, True)),
+    **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down", "all_containers"), (False, True)),
     **dict.fromkeys(
         ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), (False, True)
     ),

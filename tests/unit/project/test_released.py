@@ -25,6 +25,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps import SetEnv
+from harness.procedures.steps.base import identify_step
 from harness.rehearsal.case import Case
 from scenarios import support
 from tests.support.cli import OLD_NODE, SIM, ovnswap
@@ -268,10 +270,13 @@ def test_json_output_keeps_released_keys(kind: str, arguments: list[str], tmp_pa
 
 @pytest.mark.parametrize("path", PLANS, ids=lambda path: path.stem)
 def test_saved_plan_loads_without_losing_fields(path: Path) -> None:
-    """No step may lose or gain a field, because that would change the plan's digest."""
+    """No step may lose or gain a field that is part of the plan's digest."""
     text = path.read_text(encoding="utf-8")
-    steps = json.loads(text)["steps"]
-    assert [step.as_dict() for step in load(text, path.name).steps] == steps
+    steps, plan = json.loads(text)["steps"], load(text, path.name)
+    assert [identify_step(step) for step in plan.steps] == steps
+    # The documented commands have never named a container.
+    changes_all = {step.all_containers for step in plan.steps if isinstance(step, SetEnv)}
+    assert changes_all <= {plan.procedure == "documented"}
 
 
 def test_saved_plan_applies(tmp_path: Path) -> None:

@@ -73,12 +73,13 @@ def test_fault_table_explains_each_fault_of_pair() -> None:
     assert "two faults" in paired.sections[0].tables[0].heads[2]
 
 
-def test_rollback_names_command_and_point_of_no_return(page: Page) -> None:
+def test_rollback_names_command_and_first_kick(page: Page) -> None:
     (steps,) = page.sections[1].tables
     first_removal = next(row[0] for row in steps.rows if mentions(row[1], "remove", "10.7.0.3"))
     text = section_text(page, "Rollback")
     assert "ovnswap abort --rollback" in text
-    assert f"Point of no return: step {first_removal}," in text
+    assert f"After step {first_removal} (" in text
+    assert "Point of no return" not in text
 
 
 def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:

@@ -23,6 +23,7 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import NOTE, LintFinding
 from harness.cluster import Versions
 from harness.errors import BadInput
+from harness.procedures.steps.base import identify_step
 from harness.util.terminal_text import decode_lenient
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
@@ -168,5 +169,5 @@ def _describe_version(subject: Subject, profiles: Sequence[Versions]) -> list[ob
     plans: list[object] = []
     for variant in subject.select_clusters(profiles):
         with suppress(BadInput):  # The procedure does not apply to this cluster.
-            plans.append([step.as_dict() for step in subject.plan(variant)[0].steps])
+            plans.append([identify_step(step) for step in subject.plan(variant)[0].steps])
     return plans

@@ -101,7 +101,12 @@ def _compare_runbooks(context: LintContext, baseline: Runbook, reference_steps: 
 
 
 def _normalize(step: Step) -> Step:
-    """Reset the fields that do not change what a step achieves: a hint for the forecast, and a backup's source."""
+    """Reset the fields that do not change what a step achieves: a hint for the forecast, and a backup's source.
+
+    A baseline from an earlier release does not record whether ``kubectl set env`` named a container.
+    """
+    if isinstance(step, SetEnv):
+        step = replace(step, all_containers=False)
     if isinstance(step, SetEnv | RolloutStatus | RestartRollout):
         return replace(step, restarts_members=False)
     return replace(step, source="") if isinstance(step, Backup) else step

@@ -252,7 +252,7 @@ messages() {
 
 # These well-known names do not identify a cluster, so they are not redacted.
 known='kube-system kube-ovn cozy-kubeovn default ovn-central ovn kube-ovn-controller ovs-ovn ovs-ovn-dpdk ovs
-ovn-ic-controller openvswitch master node worker server control-plane leader cluster member self kubectl true false
+ovn-ic-controller openvswitch hostpath-init master node worker server control-plane leader cluster member self kubectl true false
 linux Helm app.kubernetes.io/instance argocd.argoproj.io/instance argocd.argoproj.io/tracking-id
 helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name CriticalAddonsOnly node.kubernetes.io/unschedulable
 node.kubernetes.io/not-ready node.kubernetes.io/unreachable kube-ovn-monitor kube-ovn/role node-role.kubernetes.io/control-plane node-role.kubernetes.io/master kubernetes.io/os
@@ -402,7 +402,7 @@ collect() { # Print the body of the cluster file.
   echo '$ kubectl version -o json'
   ask 'kubectl version' versions
 
-  common='kind metadata name namespace labels app spec containers image env value valueFrom status conditions type reason'
+  common='kind metadata name namespace labels app spec containers initContainers image env value valueFrom status conditions type reason'
   workloads=$(get "$common app.kubernetes.io/managed-by app.kubernetes.io/instance annotations
     argocd.argoproj.io/instance argocd.argoproj.io/tracking-id helm.toolkit.fluxcd.io/name
     kustomize.toolkit.fluxcd.io/name generation replicas paused minReadySeconds template hostNetwork tolerations

@@ -10,21 +10,20 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.addons.cmdline.normalize import split_namespace
 from harness.addons.cmdline.read_only import is_irrelevant_command
 from harness.addons.runbooks.command_table import RunbookCommand, parse_command
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import split_list
+from harness.cluster.names import get_chart_container
 from harness.procedures import steps
 from harness.procedures.steps import Step
+from harness.procedures.steps.surplus_test import build_ready_test, build_surplus_test
 
 _SHELL_SYNTAX = re.compile(r"[;&|<>$`(\\]")
-_SCALE_IN = re.compile(
-    r"""until \[ "\$\(kubectl get deployment ovn-central -n (?P<namespace>\S+) """
-    r"""-o 'jsonpath=\{\.status\.readyReplicas\}'\)" = (?P<ready>\d{1,3}) \]; do sleep \d+; done; (?P<scale>.*)"""
-)
+_SCALE_IN = re.compile(r"until (?P<test>.*?(?:\" = | -v n=)(?P<ready>\d{1,3}) .*?); do sleep \d+; done; (?P<scale>.*)")
 _MIN_READY = re.compile(r'kubectl patch deployment ovn-central -p \{"spec":\{"minReadySeconds":(\d{1,4})\}\}')
 _SECONDS_PER_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600}
 MAX_SLEEP_SECONDS = 3600
@@ -62,7 +61,7 @@ def translate(command: str, context: ExportContext, original: Step | None = None
 
     ``original`` is the step that was exported in this place. Raises :class:`UntranslatableCommand`.
     """
-    if (guarded := _SCALE_IN.fullmatch(command.strip())) and guarded["namespace"] == context.namespace:
+    if (guarded := _SCALE_IN.fullmatch(command.strip())) and _is_exported_test(guarded, context.namespace):
         return (_scale_in(int(guarded["ready"]), translate(guarded["scale"], context), original),)
     if command.lstrip().startswith("#") or not command.strip():
         return ()
@@ -91,6 +90,12 @@ def translate(command: str, context: ExportContext, original: Step | None = None
     if needs_namespace and namespace != context.namespace:
         raise UntranslatableCommand(f"-n {context.namespace}, as in the other commands")
     return (step,)
+
+
+def _is_exported_test(loop: re.Match[str], namespace: str) -> bool:
+    """Return whether the loop before a scale-down has the test that this or an earlier release exports."""
+    builders = (build_surplus_test, build_ready_test)
+    return any(loop["test"] == build(namespace, CENTRAL, int(loop["ready"])) for build in builders)
 
 
 def _scale_in(ready: int, scale: tuple[Step, ...], original: Step | None) -> Step:
@@ -142,7 +147,10 @@ def _workload_step(call: RunbookCommand, context: ExportContext, original: Step 
             addresses = tuple(split_list(call["value"]))
             for address in addresses or ("an empty list",):
                 context.check("addresses", address)
-            return steps.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+            if call["container"] not in ("", "*", main := get_chart_container(name)):
+                raise UntranslatableCommand(f"the container {main} instead of {call['container']}")
+            step = steps.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+            return replace(step, all_containers=call["container"] in ("", "*"))
         case "rollout":
             if same_workload and isinstance(original, steps.AwaitClients | steps.RestartOutdated):
                 return original  # Both step types are exported as `kubectl rollout status`, so keep the type.

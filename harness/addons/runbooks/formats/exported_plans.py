@@ -24,7 +24,7 @@ from harness.addons.runbooks.formats.edited_commands import (
 )
 from harness.cluster import ClusterView
 from harness.cluster.rollout_order import DELETION_COST
-from harness.procedures.plan import Plan, Target
+from harness.procedures.plan import Plan, Target, migrate_steps
 from harness.procedures.steps import Step, from_dict
 from harness.report._exports.cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
@@ -166,8 +166,10 @@ def _build_plan(
             unrecognized_lines.insert(
                 0, UnrecognizedLine(1, first, f"a node of the cluster instead of {target.node} ({target.address})")
             )
-    exported = tuple(map(from_dict, data["steps"])) if "steps" in data else None
-    return Plan(data["procedure"], data["verb"], old, new, tuple(steps), data["order"], exported_steps=exported)
+    procedure = data["procedure"]
+    exported = migrate_steps(procedure, map(from_dict, data["steps"])) if "steps" in data else None
+    steps = migrate_steps(procedure, steps)
+    return Plan(procedure, data["verb"], old, new, steps, data["order"], exported_steps=exported)
 
 
 def _read_script(text: str, view: ClusterView | None) -> ParsedExport | None:

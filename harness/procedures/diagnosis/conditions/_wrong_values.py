@@ -12,7 +12,7 @@ from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis._advice_forecast import describe_stall, must_pause_before
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.steps import PauseRollout, SetEnv
-from harness.procedures.steps.command_lines import query_all_statuses
+from harness.procedures.steps.command_lines import query_all_statuses, set_env_command
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -51,7 +51,7 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     addresses = _infer_addresses(view)
     value = word(f"NODE_IPS={join_list(addresses)}") if addresses else "NODE_IPS=<ADDRESSES>"
     set_node_ips = SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses)
-    command = f"kubectl set env deployment/{CENTRAL} -n {word(view.namespace)} {value}"
+    command = set_env_command(view, "Deployment", CENTRAL, value)
     if must_pause_before(view, set_node_ips):
         # With a valid NODE_IPS, the other findings apply again. Their fixes are safe even if the files are lost.
         [pause] = PauseRollout(CENTRAL).commands(view)

@@ -16,6 +16,7 @@ from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions._wrong_values import UNEXPLAINED_STATE
 from harness.procedures.diagnosis.servers import pods_are_listed
+from harness.procedures.steps.command_lines import set_env_command
 from harness.util.quoting import word
 
 
@@ -95,7 +96,7 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
         "set NODE_IPS, so that the start script converts the database to a cluster"
         + others * (len(addresses) > 1)
         + values * bool(by),
-        (f"kubectl set env deployment/{CENTRAL} {kubectl.kubectl_with_namespace(view)} {value}",),
+        (set_env_command(view, "Deployment", CENTRAL, value),),
         tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),
         databases=(database.value,),
         forbids_all=True,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster import DATABASES, ClusterView, Node, health, nb_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health, nb_leader
 from harness.procedures.planning import lookup
 
 
@@ -28,18 +28,27 @@ class Change:
         return self.old is not None and not is_alive(view, self.old)
 
     def list_exempt_nodes(self, view: ClusterView) -> list[Node]:
-        """Return the nodes that need not be healthy: an old node that is down, and the new node."""
+        """Return the nodes that need not be healthy: an old node that is down, the new node and lost ones."""
         exempt = []
         if self.old is not None and not is_alive(view, self.old):
             exempt.append(self.old)
         if self.new is not None:
             exempt.append(self.new)
-        return exempt
+        return [*exempt, *(node for node in _find_lost_nodes(view) if node not in exempt)]
 
     def find_blocked_members(self, view: ClusterView) -> list[Node]:
         """Return the remaining members whose pod cannot start until the run has moved the leadership of nb."""
         nodes = map(view.node_at, nb_leader.blocked_hosts(view))
         return [node for node in nodes if node is not None and node != self.old]
+
+
+def _find_lost_nodes(view: ClusterView) -> list[Node]:
+    """Return the dead nodes that an earlier change has removed, and of which only a pod remains."""
+    if not (members := health.all_member_hosts(view)):
+        return []
+    used = {*view.node_ips, *members, *(node.address for node in view.labelled())}
+    with_pod = {pod.node for pod in view.pods_of(CENTRAL) if pod.phase == "Running"}
+    return [node for node in view.nodes if node.name in with_pod and not node.ready and node.address not in used]
 
 
 def is_alive(view: ClusterView, node: Node) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, Workload, health, nb_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, Workload, health, nb_leader, rollout_order
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.plan import find_members_unknown_to_clients, find_write_clients
 from harness.procedures.planning import lookup
@@ -117,7 +117,7 @@ def _describe_templates(
         addresses = _read_node_ips(owner)
         is_reordered = set(addresses) == set(after) and owner.env.get("NODE_IPS") != join_list(after)
         has_other_env = any(owner.env.get(name) != value for name, value in central.env.items() if name != "NODE_IPS")
-        is_behind = isinstance(owner, Pod) and owner.behind
+        is_behind = isinstance(owner, Pod) and rollout_order.has_other_changes(owner, central)
         variant = _Variant(has_other_changes=has_other_env or is_behind, is_reordered=is_reordered)
         return _TemplateFacts(addresses=to_node_set(hosts, addresses), variant=variant)
 

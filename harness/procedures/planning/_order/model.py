@@ -213,6 +213,7 @@ class MembershipChange:
           commands of the Kube-OVN documentation are allowed too.
         earlier_node_ips: The templates of existing pods that setting NODE_IPS again would restore.
         first_nodes: Each template in use, paired with the first node in its NODE_IPS.
+        can_restart_before_join: Whether a working member may restart before the new node has joined.
     """
 
     initial_state: ModelState
@@ -223,6 +224,7 @@ class MembershipChange:
     guarded_commands_only: bool = False
     earlier_node_ips: frozenset[Template] = frozenset()
     first_nodes: frozenset[tuple[Template, int]] = frozenset()
+    can_restart_before_join: bool = False
 
     @property
     def nodes(self) -> range:

@@ -153,11 +153,19 @@ def _can_roll(change: MembershipChange, state: ModelState, node: int) -> bool:
         return len(kubernetes.find_next_to_replace(change, state)) == 1
     # A working member restarts only after the new node has joined, which keeps a failed join harmless.
     if not _have_new_nodes_joined(change, state):
-        return False
+        return change.can_restart_before_join and _is_earlier_rollout(change, state)
     # The new pod of a remaining member would exit if NODE_IPS lacked its address.
     if contains(change.target_members, node) and not has_address(state.listed, node):
         return False
     return _is_roll_predictable(change, state)
+
+
+def _is_earlier_rollout(change: MembershipChange, state: ModelState) -> bool:
+    """Return whether a roll continues the rollout of an earlier change, and can only restart a remaining member."""
+    if state.listed != change.initial_state.listed:
+        return False
+    outdated = change.find_outdated(state)
+    return all(contains(change.target_members, node) and has_address(state.listed, node) for node in outdated)
 
 
 def _is_roll_predictable(change: MembershipChange, state: ModelState) -> bool:

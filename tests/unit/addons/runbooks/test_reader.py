@@ -194,7 +194,7 @@ def test_script_is_converted_to_steps() -> None:
         steps.Kick(Database.SB, "172.18.0.5"),
         steps.Unlabel(C, "kube-ovn/role"),
         steps.Scale("ovn-central", 2),
-        steps.SetEnv("Deployment", "ovn-central", "NODE_IPS", addresses, restarts_members=True),
+        steps.SetEnv("Deployment", "ovn-central", "NODE_IPS", addresses, restarts_members=True, all_containers=True),
         steps.RolloutStatus("Deployment", "ovn-central", restarts_members=True),
         steps.RemoveDirectory(C, "/etc/origin/ovn"),
     ]

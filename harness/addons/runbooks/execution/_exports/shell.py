@@ -126,6 +126,8 @@ class ExportShell(OperatorShell):
                 return call.write_lines(["Server Version: v{}.{}.0".format(*self.cluster.spec.versions.kubernetes)])
             case ["config", "current-context" | "view"]:
                 return call.write_lines(["lab"])
+            case ["auth", "can-i", *_]:
+                return call.write_lines(["yes"])
             case ["get" | "annotate", "lease", run_record.LEASE, *_]:  # The run record does not affect the databases.
                 return 0
             case ["exec", "--", *_]:  # The lookup of the pod found nothing.
