@@ -308,7 +308,7 @@ nightly_kind() {
 # The second cluster has one control plane node, because only a worker node can change its address. That cluster also
 # needs less CPU, so it runs the long tests in which no node fails.
 nightly_kind_cli() {
-  local OVN_KIND=${OVN_KIND:-auto} on_workers=(tests/integration/kind/test_{killed_runs,readdress,remove_and_add}.py)
+  local OVN_KIND=${OVN_KIND:-auto} on_workers=(tests/integration/kind/test_{export_rollback,killed_runs,readdress,remove_and_add}.py)
   local -x KIND_BUDGET=${KIND_BUDGET:-18000}
   on_kind kind-cli tests/integration/kind "${on_workers[@]/#/--ignore=}" "${seed_options[@]}"
   LAB_CONTROL_PLANES=1 on_kind kind-cli-workers "${on_workers[@]}" "${seed_options[@]}"
