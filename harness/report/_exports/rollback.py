@@ -88,7 +88,9 @@ def find_rollbacks(plan: Plan, view: ClusterView) -> tuple[Rollback, ...]:
         else:
             rollback = Rollback(advice=_RUN_REVERSE_PLAN, needs_reverse_plan=True)
         if index in with_spare and plan.new is not None:
-            advice = f"if {clean(plan.new.node)} has failed, use another spare. Otherwise, {rollback.advice}"
+            advice = (
+                f"if {clean(plan.new.node)} is down or cannot join, use another spare. Otherwise, {rollback.advice}"
+            )
             rollback = replace(rollback, advice=advice, needs_spare=True)
         rollbacks.append(rollback)
     return tuple(rollbacks)
@@ -131,7 +133,8 @@ def describe_reverse_plan_limits(plan: Plan, view: ClusterView) -> list[str]:
         return []
     lines = []
     if plan.old is not None:
-        lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.")
+        advice = " Start that node before you continue for a rollback." if _is_old_node_down(plan, view) else ""
+        lines.append(f"The reverse plan needs {clean(plan.old.node)} to be Ready.{advice}")
     kicks = _find_indexes(plan, steps.Remove)
     if kicks and plan.procedure == ProcedureName.GUARDED and not _is_old_node_down(plan, view):
         lines.append(f"If step {kicks[0] + 1} stops before its kick, run the reverse plan without continuing.")

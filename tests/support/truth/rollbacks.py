@@ -194,7 +194,7 @@ def read_from_script(script: str, number: int) -> Instruction:
 def read_spare_commands(export: str, number: int, spare: str) -> Instruction:
     """Return the commands that a runbook or script offers at step ``number`` if the new node has failed."""
     text = " ".join(re.sub(r"(?m)^#(?!#)|\\$", "", export).split())
-    assert re.search(rf" {number}\. (?:(?! {number + 1}\. ).)*has failed, use another spare", text)
+    assert re.search(rf" {number}\. (?:(?! {number + 1}\. ).)*or cannot join, use another spare", text)
     (commands,) = re.findall(r"To use another spare, .*?(ovnswap collect .*? -f spare\.(?:md|sh sh spare\.sh))", text)
     commands = commands.replace("SPARE", spare).replace("spare.", "rollback.")
     return Instruction(reverse=tuple(re.split(r"(?: &&)? (?=sh |ovnswap )", commands)))
