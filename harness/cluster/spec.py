@@ -10,6 +10,7 @@ from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
 from harness.cluster.sizes import DatabaseSizes
+from harness.cluster.tls import find_real_tls
 
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
@@ -93,6 +94,8 @@ class ClusterSpec:
         deferred_lists: Each DaemonSet whose OVN_DB_IPS is outdated at the start, with the nodes that it lists.
         leaders: The members that lead nb and sb, in this order, when a rehearsal starts. By default, the first member
           leads both.
+        has_tls: Whether the real cluster has ENABLE_SSL set, or None if that is unknown. A lab compares the values of a
+          Helm upgrade with it. It does not make the lab's servers use TLS.
     """
 
     members: int = 3
@@ -119,6 +122,7 @@ class ClusterSpec:
     sizes: DatabaseSizes | None = None
     deferred_lists: tuple[tuple[str, tuple[str, ...]], ...] = field(default=(), repr=False)
     leaders: tuple[str, ...] = field(default=(), repr=False)
+    has_tls: bool | None = field(default=None, repr=False)
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:
@@ -159,6 +163,7 @@ def with_installation(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
         spec,
         version_compatibility=CHART_V2_VERSION_COMPATIBILITY if nb_leader.is_required_at_start(view) else "",
         namespace=view.namespace,
+        has_tls=find_real_tls(view),
         label=view.label if view.knows(Fact.LABEL) else spec.label,
         directory=view.directory if view.knows(Fact.DIRECTORY) else spec.directory,
         extra_workloads=tuple(name for name in EXTRA_WORKLOADS if view.workload(name) is not None),

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from harness.addons.gate.helm_rollbacks import report_helm_rollbacks
 from harness.addons.runbooks import reader as runbook
 from harness.addons.runbooks.execution.script_run import ScriptRun, run_script
 from harness.addons.runbooks.formats.exported_plans import is_export
@@ -94,6 +95,8 @@ def check_branches(
     case, only destructive commands are checked.
     """
     text = data.decode(errors="replace")
+    if any(run.has_changed_members for run in runs[:1]) and (rollbacks := tuple(report_helm_rollbacks(path, text))):
+        return BranchReport(rollbacks)
     pending = [] if is_export(data) else find_changing_commands(path, text, arguments)
     pending = [command for command in pending if not any(_has_run(command, run) for run in runs)]
     if not pending:

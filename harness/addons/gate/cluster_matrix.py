@@ -202,9 +202,9 @@ def find_target_node(variant: ClusterVariant, view: ClusterView) -> str:
 
 
 def with_installation_settings(base: ClusterSpec, spec: ClusterSpec) -> ClusterSpec:
-    """Return ``spec`` with the namespace, label, directory and OVN_VERSION_COMPATIBILITY of ``base``."""
+    """Return ``spec`` with the namespace, label, directory, TLS and OVN_VERSION_COMPATIBILITY of ``base``."""
     spec = replace(spec, version_compatibility=base.version_compatibility or spec.version_compatibility)
-    return replace(spec, namespace=base.namespace, label=base.label, directory=base.directory)
+    return replace(spec, namespace=base.namespace, label=base.label, directory=base.directory, has_tls=base.has_tls)
 
 
 def node_role(node: str, view: ClusterView) -> str:

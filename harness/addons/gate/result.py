@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from harness.addons.cmdline._helm.charts import Assumption
 from harness.addons.gate._cases.other_releases import OtherReleaseRun
 from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate._exemptions import CANNOT_RESUME
@@ -189,6 +190,8 @@ class GateResult:
     """The reason why the file was neither interpreted nor run, or "" if it was."""
     refused: tuple[UnsupportedCommand, ...] = ()
     """The program's commands that the lab could not execute."""
+    helm_assumptions: tuple[Assumption, ...] = field(default=(), kw_only=True)
+    """The assumptions under which the lab simulated the program's Helm upgrades."""
     min_coverage: str | None = None
     """The minimum coverage level required to pass."""
     coverage: tuple[int, int] = (0, 0)

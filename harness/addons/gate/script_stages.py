@@ -444,6 +444,7 @@ class _ScriptRunner:
             ),
             inherited_failures=tuple(map(self._with_cause, result.inherited_failures)),
             stub_advice=suggest_stubs(name for outcome in outcomes for name in outcome.missing_programs),
+            helm_assumptions=tuple(dict.fromkeys(item for outcome in outcomes for item in outcome.helm_assumptions)),
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
             way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from harness.addons.cmdline._helm.chart_source import CHART_FILES
 from harness.addons.cmdline._helm.charts import ChartUpgrade, read_upgrade
 from harness.addons.cmdline._helm.command import parse_helm_command
 from harness.addons.cmdline._helm.values import SHOWN_VALUES_VARIABLE
@@ -21,13 +22,16 @@ def read_traced_upgrade(arguments: list[str], shell: Shell | None) -> ChartUpgra
     if not command.upgrades_kube_ovn or command.is_read_only:
         return None
     missing = list[str]()
+    chart_files = [f"{command.chart}/{name}" for name in CHART_FILES]
 
-    def read_file(name: str) -> bytes:
+    def read_file(name: str) -> bytes | None:
         try:
             if shell is not None:
                 return as_bytes(shell.files.read(name))
         except NoFile:
             pass
+        if name in chart_files:
+            return None
         missing.append(name)
         return b""
 
@@ -36,5 +40,5 @@ def read_traced_upgrade(arguments: list[str], shell: Shell | None) -> ChartUpgra
     if not missing:
         return upgrade
     # A missing file may override the other files, but not the options or the values that the runbook shows.
-    upgrade = read_upgrade(command, lambda _: b"", shown_values)
+    upgrade = read_upgrade(command, lambda name: read_file(name) if name in chart_files else b"", shown_values)
     return replace(upgrade, keeps_installation=True) if upgrade.addresses else None

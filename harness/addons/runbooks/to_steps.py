@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.addons.cmdline._helm.charts import ChartUpgrade
+from harness.addons.cmdline._helm.charts import ChartUpgrade, KnownHarm
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,
@@ -22,9 +22,11 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.tls import find_real_tls
 from harness.procedures import steps as made
 from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import find_main_container
+from harness.util.tagged_text import find_tag
 
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
@@ -52,7 +54,10 @@ def convert_to_steps(
             why = f"Kube-OVN is not installed in the namespace {call.namespace}"
             unclear.append(UnrecognizedLine(call.line, call.text, f"namespace {namespace}, not {call.namespace}", why))
             continue
-        if change := converter.record_upgrade(call):
+        change = converter.record_upgrade(call)
+        if harm := find_tag(change, KnownHarm):
+            unclear.append(UnrecognizedLine(call.line, call.text, f"the cluster's TLS setting; {harm.fix}", harm.why))
+        elif change:
             untried.append(UnsimulatedCommand(call.line, call.text, change))
         try:
             nodes = [node.name for node in binding.view.labelled()] if call["node"] == EVERY_MEMBER else [call["node"]]
@@ -99,7 +104,9 @@ class _StepConverter:
         if call.upgrade is None:
             return ""
         self._upgrade = call.upgrade.after(self._upgrade)
-        return self._upgrade.describe_unsimulated(self._binding.view)
+        if self._upgrade.wait.rolls_back:
+            return "only a run can show whether Helm's automatic rollback would change the members"
+        return self._upgrade.describe_unsimulated(self._binding.view, has_tls=find_real_tls(self._binding.view))
 
     def convert(self, call: RunbookCommand) -> Step:
         """Convert a command to a step. Raise :class:`Unbound` if it cannot be mapped to the cluster."""

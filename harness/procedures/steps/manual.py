@@ -22,6 +22,8 @@ from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentK
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 
+_CHART_V2_LABEL = "app.kubernetes.io/part-of"
+"""A pod label that only the chart kube-ovn-v2 sets."""
 POD_DELETION_TIMEOUT = 120.0
 """The timeout, in seconds on the executor's clock, for a deleted pod to disappear. kubectl also waits for this."""
 
@@ -227,12 +229,21 @@ class UpgradeChart(Step):
     done = "you have checked the new NODE_IPS, OVN_DB_IPS and replica count"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        option = " --set " + word("MASTER_NODES=" + "\\,".join(self.addresses)) if self.addresses else ""
-        return (f"helm upgrade kube-ovn kubeovn/kube-ovn -n {word(view.namespace)}{option}",)
+        is_chart_v2 = any(_CHART_V2_LABEL in pod.labels for pod in view.pods_of(CENTRAL))
+        chart, key = ("kube-ovn-v2", "masterNodes") if is_chart_v2 else ("kube-ovn", "MASTER_NODES")
+        # Without these options, Helm would select the newest chart and reset every other value, including TLS.
+        version = word(view.versions.kube_ovn) if view.versions.kube_ovn else '"${CHART_VERSION:?see helm list}"'
+        options = f"-n {word(view.namespace)} --version {version} --reuse-values"
+        # An empty value removes a stored list, so that the chart uses the labeled nodes.
+        members = word(f"{key}=" + "\\,".join(self.addresses))
+        return (f"helm upgrade kube-ovn kubeovn/{chart} {options} --set {members}",)
+
+    def find_addresses(self, view: ClusterView) -> tuple[str, ...]:
+        """Return the member list that the chart renders for the cluster ``view``."""
+        return self.addresses or tuple(node.address for node in sorted(view.labelled(), key=lambda node: node.name))
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        labelled = sorted(view.labelled(), key=lambda node: node.name)
-        listed = join_list(self.addresses or tuple(node.address for node in labelled))
+        listed = join_list(self.find_addresses(view))
         for workload in view.workloads:
             for variable in ("NODE_IPS", "OVN_DB_IPS"):
                 if workload.env.get(variable) not in (None, listed):

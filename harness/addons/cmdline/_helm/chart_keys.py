@@ -14,6 +14,7 @@ class ChartKeys:
         members: The list of ovn-central's addresses.
         directory: The database directory on the nodes.
         label: The label that selects ovn-central's nodes.
+        tls: The switch for TLS.
         central: The section for ovn-central. Every value in it matters unless it is ``harmless``, so a value that a
             later release adds is not overlooked.
         defaults: The other values that ovn-central's template uses, and the nonempty defaults in ``central``.
@@ -24,6 +25,7 @@ class ChartKeys:
     members: str
     directory: str
     label: str
+    tls: str
     central: str
     defaults: Mapping[str, object]
     harmless: tuple[str, ...]
@@ -41,6 +43,7 @@ CHART_V1 = ChartKeys(
     members="MASTER_NODES",
     directory="OVN_DIR",
     label="MASTER_NODES_LABEL",
+    tls="networking.ENABLE_SSL",
     central="ovn-central",
     defaults={
         "OVN_CENTRAL_MODE": "cluster",
@@ -48,7 +51,6 @@ CHART_V1 = ChartKeys(
         "func.ENABLE_OVN_IPSEC": False,  # It changes the user that runs the servers.
         "log_conf.LOG_DIR": "/var/log",
         "networking.ENABLE_COMPACT": False,
-        "networking.ENABLE_SSL": False,
         "networking.OVN_LEADER_PROBE_INTERVAL": 5,
         "networking.OVN_NORTHD_N_THREADS": 1,
         "networking.OVN_NORTHD_PROBE_INTERVAL": 5000,
@@ -68,6 +70,7 @@ CHART_V2 = ChartKeys(
     members="masterNodes",
     directory="ovsOvn.ovnDirectory",
     label="masterNodesLabels",
+    tls="networking.enableSsl",
     central="central",
     defaults={
         "central.hcp.enabled": False,
@@ -79,7 +82,6 @@ CHART_V2 = ChartKeys(
         "features.enableOvnIpsec": False,
         "logging.directory": "/var/log",
         "networking.enableCompact": False,
-        "networking.enableSsl": False,
         "networking.tlsCipherSuites": [],
         "networking.tlsMaxVersion": "",
         "networking.tlsMinVersion": "",

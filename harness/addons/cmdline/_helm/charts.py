@@ -4,28 +4,46 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import product
 from typing import Any
 
 from harness.addons.cmdline._helm import chart_keys
 from harness.addons.cmdline._helm.chart_keys import CHART_V1, CHART_V2, ChartKeys
+from harness.addons.cmdline._helm.chart_source import ChartSource, read_chart
 from harness.addons.cmdline._helm.command import HelmCommand
-from harness.addons.cmdline._helm.errors import RejectedByHelm, UnsupportedHelmInput
-from harness.addons.cmdline._helm.values import FileReader, read_values
+from harness.addons.cmdline._helm.errors import RejectedByHelm
+from harness.addons.cmdline._helm.values import FileReader, list_overridden_files, read_values
 from harness.addons.cmdline._helm.values_file import merge_values
-from harness.addons.cmdline._version_changes import describe_chart_change, find_release
+from harness.addons.cmdline._helm.waiting import Wait, read_wait
+from harness.addons.cmdline._version_changes import describe_chart_change
 from harness.cluster import ClusterView
 from harness.cluster.addresses import split_list
+from harness.util.tagged_text import tag
 
-_CHART_NAME = re.compile(r"(?:^|/)kube-ovn(?P<v2>-v2)?(?:-v?\d[^/]*|[:@][^/]*|\.tgz)?/*$")
 _MEMBER_ASSIGNMENT = re.compile(rf"\b({CHART_V1.members}|{CHART_V2.members})=(?:\{{[^}}]*\}}|(?:\\.|[^,])*)")
 _IMAGE_PARTS = ("tag", "registry", "repository")
 _ABSENT = object()
 
 _Settings = dict[tuple[str, ...], object]
 """Values that are not maps, by their path."""
+
+
+@dataclass(frozen=True, slots=True)
+class KnownHarm:
+    """The tag of a change that is not simulated, but is known to cost quorum. It has the reason and the fix."""
+
+    why: str
+    fix: str
+
+
+@dataclass(frozen=True, slots=True)
+class Assumption:
+    """A fact about the real release that the simulation could not check. A short report uses the ``abbreviation``."""
+
+    text: str
+    abbreviation: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,48 +56,110 @@ class ChartUpgrade:
 
     command: HelmCommand
     values: dict[str, Any]
-    addresses: tuple[str, ...]
-    """The member list, or () if the chart uses the labeled nodes."""
     keeps_installation: bool
+    chart: ChartSource
+    wait: Wait
+    chart_values: dict[str, Any]
+    """The defaults that apply from a local chart's values.yaml."""
+    overridden_files: tuple[str, ...] = ()
+    """The values files that conflict with a runbook's code block."""
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The member list, or () if the chart uses the labeled nodes."""
+        return _read_members(self._merged_values, self.chart.keys)
+
+    @property
+    def _merged_values(self) -> dict[str, Any]:
+        return merge_values(self.chart_values, self.values)
 
     def after(self, previous: ChartUpgrade | None) -> ChartUpgrade:
         """Return this upgrade with the values that it reuses from the ``previous`` upgrade in the same procedure."""
         if previous is None or not self.keeps_installation:
             return self
-        values = merge_values(previous.values, self.values)
+        values, chart_values = merge_values(previous.values, self.values), self.chart_values
         if self.command.is_enabled("reuse-values"):
             # With this option, the stored values also replace the chart's defaults, so a null cannot delete them.
             values |= {key: stored for key, stored in previous.values.items() if values[key] is None}
-        addresses = self.addresses
-        # The other chart ignores the stored list, because it has another name for it.
-        if not addresses and any(
-            _has_same_members(values, previous, keys) for keys in _list_possible_charts(self.command)
-        ):
-            addresses = previous.addresses
-        return ChartUpgrade(self.command, values, addresses, keeps_installation=previous.keeps_installation)
+            chart_values = previous.chart_values
+        return replace(self, values=values, chart_values=chart_values, keeps_installation=previous.keeps_installation)
 
-    def describe_unsimulated(self, view: ClusterView) -> str:
-        """Describe a change that the lab cannot simulate on the cluster ``view``, or return "" if there is none."""
-        if version_change := describe_chart_change(self._list_versions(), view.versions.kube_ovn):
-            return version_change
-        changes = (
-            change for keys in _list_possible_charts(self.command) for change in self._describe_changes(keys, view)
+    def describe_unsimulated(self, view: ClusterView, *, has_tls: bool | None = None) -> str:
+        """Describe a change that the lab cannot simulate on the cluster ``view``, or return "" if there is none.
+
+        ``has_tls`` is whether the real cluster uses TLS, or None if that is unknown. A lab itself never does.
+        """
+        return (
+            self._describe_tls_change(has_tls)
+            or describe_chart_change(self._list_versions(), view.versions.kube_ovn)
+            or next(self._describe_changes(self.chart.keys, view), "")
         )
-        return next(changes, "")
+
+    def describe_unsafe_rollback(self, members: Collection[str], earlier_members: Collection[str]) -> str:
+        """Describe an automatic rollback from ``members`` to other ``earlier_members``, or return "" if there is none.
+
+        The simulated rollout may end in time, but a real one includes ovs-ovn on every node.
+        """
+        if not self.wait.rolls_back or set(members) == set(earlier_members):
+            return ""
+        option = "--atomic" if self.command.is_enabled("atomic") else "--rollback-on-failure"
+        return (
+            f"{option} is not simulated across a change of members (after a timeout, Helm restores the old NODE_IPS "
+            "but not the Raft members, which can cost quorum) -> use --wait, and undo a change with ovnswap plan"
+        )
+
+    def list_assumptions(self, *, has_tls: bool | None) -> Iterator[Assumption]:
+        """Yield the assumptions of a simulation of this upgrade. ``has_tls`` is as in :meth:`describe_unsimulated`."""
+        if has_tls is None and self._find_tls() is not None:
+            yield Assumption("assumes a cluster without TLS; pass a cluster file to check that", "assumes no TLS")
+        if not self.keeps_installation:
+            yield Assumption("assumes that no stored Helm value is lost without --reuse-values", "no --reuse-values")
+        if not (self.chart.is_local or self.chart.release or any(self.command.get_all("version")[-1:])):
+            yield Assumption("assumes that the newest chart is installed, because --version is missing", "no --version")
+        if self.chart.is_local and self.chart.values is None and not _keeps_old_defaults(self.command):
+            yield Assumption(f"assumes that {self.command.chart} has the default values.yaml", "values.yaml not read")
+        for name in self.overridden_files:
+            yield Assumption(f"uses a code block's values, which conflict with {name}", f"code block overrides {name}")
+
+    def _find_tls(self) -> object:
+        """Return the value of the chart's switch for TLS, or None if the installed value stays."""
+        value = self._look_up_changed(self.chart.keys.tls, default=False)
+        if value is _ABSENT:
+            return None if self.keeps_installation else False
+        return False if value is None else value
+
+    def _describe_tls_change(self, has_tls: bool | None) -> str:
+        name, value = self.chart.keys.tls, self._find_tls()
+        if value is None or value is bool(has_tls) or (value == "true" and has_tls):
+            return ""
+        if has_tls is None or not isinstance(value, bool):
+            cause = "the cluster is assumed not to use TLS" if has_tls is None else "expected true or false"
+            fix = "pass a cluster file" if has_tls is None else "remove the quotes"
+            return f"the Helm value {name}={_format_value(value)} is not simulated ({cause}) -> {fix}"
+        why = "a restarted member cannot connect to the others with another protocol, so the rollout loses quorum"
+        fix = f"set {name}={_format_value(has_tls)}, or omit that value and add --reuse-values"
+        return tag(f"the upgrade turns TLS {'on' if value else 'off'} ({why}) -> {fix}", KnownHarm(why, fix))
+
+    def _look_up_changed(self, name: str, default: object) -> object:
+        """Return the user's value ``name``, or else a local chart's unless that is still the ``default``.
+
+        An unchanged default does not show whether a stored value overrides it.
+        """
+        value = _look_up(self._merged_values, name)
+        is_from_chart = value is not _ABSENT and _look_up(self.values, name) is _ABSENT
+        return _ABSENT if is_from_chart and _normalize(value) == _normalize(default) else value
 
     def _list_versions(self) -> list[str]:
         """Return the chart versions and the parts of image names that the upgrade selects."""
-        versions = self.command.get_all("version")[-1:]
-        if find_release(self.command.chart):  # A packaged chart has its version in its name.
-            versions.append(self.command.chart)
+        versions, values = [*self.command.get_all("version")[-1:], self.chart.release], self._merged_values
         defaults = {chart_keys.IMAGE_TAG: _ABSENT, **chart_keys.IMAGE_DEFAULTS}
         for name, default in defaults.items():
-            value = _look_up(self.values, name)
+            value = _look_up(values, name)
             if value not in (_ABSENT, default):
                 versions.append(_format_value(value) or '""')
-        sections = [section for keys in _list_possible_charts(self.command) for section in keys.images]
-        for section, (part, default) in product(sections, zip(_IMAGE_PARTS, defaults.values(), strict=True)):
-            value = _look_up(self.values, f"{section}.{part}")
+        parts = zip(_IMAGE_PARTS, defaults.values(), strict=True)
+        for section, (part, default) in product(self.chart.keys.images, parts):
+            value = _look_up(values, f"{section}.{part}")
             if value not in (_ABSENT, None, "", default):  # An empty value selects the global one.
                 versions.append(_format_value(value))
         return [version for version in versions if version]
@@ -91,7 +171,8 @@ class ChartUpgrade:
             keys, chart_keys.DEFAULT_NAMESPACE, chart_keys.DEFAULT_DIRECTORY, chart_keys.DEFAULT_LABEL
         )
         for name, current in installation.items():
-            base, value = current if self.keeps_installation else defaults[name], _look_up(self.values, name)
+            base = current if self.keeps_installation else defaults[name]
+            value = self._look_up_changed(name, defaults[name])
             if _normalize(_override(base, value)) == _normalize(current):
                 continue
             cause = f"the cluster has {_format_value(current)}"
@@ -109,12 +190,12 @@ class ChartUpgrade:
 
     def _list_changed_settings(self, keys: ChartKeys, view: ClusterView) -> Iterator[tuple[str, object]]:
         """Yield the name and value of each setting of ovn-central that differs from the chart's default."""
-        defaults, settings = _Settings(), _Settings()
+        defaults, settings, values = _Settings(), _Settings(), self._merged_values
         for name, default in keys.defaults.items():
             path = tuple(name.split("."))
             defaults |= _flatten(default, path)
-            settings |= _flatten(_override(default, _look_up(self.values, name)), path)
-        settings |= _flatten(self.values.get(keys.central), (keys.central,))
+            settings |= _flatten(_override(default, _look_up(values, name)), path)
+        settings |= _flatten(values.get(keys.central), (keys.central,))
         harmless = tuple(f"{keys.central}.{name}." for name in keys.harmless)
         for path in defaults | settings:
             name = ".".join(path)
@@ -123,32 +204,40 @@ class ChartUpgrade:
         if keys is not CHART_V1:
             return
         has_clients = any("OVN_DB_IPS" in workload.env for workload in view.workloads)
-        mode = self.values.get("installMode", "full")
+        mode = values.get("installMode", "full")
         if mode != "full" and (has_clients or mode != "controlPlaneOnly"):
             yield "installMode", mode
         # Only the chart of v1.12 sets the replica count independently of the member list.
-        replicas = self.values.get("replicaCount")
+        replicas = values.get("replicaCount")
         member_count = len(self.addresses or view.labelled())
         if view.versions.kube_ovn.startswith("v1.12.") and replicas not in (None, member_count, str(member_count)):
             yield "replicaCount", replicas
 
 
 def read_upgrade(command: HelmCommand, read_file: FileReader, shown_values: str = "") -> ChartUpgrade:
-    """Read an upgrade of Kube-OVN. Raise :class:`HelmError` if Helm would reject it, or if its values are unknown."""
-    for name in command.list_unknown_options():
-        raise UnsupportedHelmInput(f"unknown Helm option '{name}'", "Helm 3.19 and 4.2 lack it", "correct or remove it")
-    if command.get_all("post-renderer"):
-        cause = "it can change any manifest"
-        raise UnsupportedHelmInput("--post-renderer is not simulated", cause, "test this upgrade on a real cluster")
+    """Read an upgrade of Kube-OVN. Raise :class:`HelmError` if Helm would reject it, or if its effect is unknown."""
+    command.check_options()
     if len(command.operands) != len(("upgrade", "RELEASE", "CHART")):
         cause = f"it has {len(command.operands) - 1}"
         raise RejectedByHelm('"helm upgrade" requires 2 arguments', cause, "pass only the release and the chart")
+    wait, chart = read_wait(command), read_chart(command, read_file)
     values = read_values(command, read_file, shown_values)
-    if not _CHART_NAME.search(command.chart) and values.keys() & {"kube-ovn", "kube-ovn-v2"}:
-        problem = f"cannot read the values of {command.chart}"
-        raise UnsupportedHelmInput(problem, "Kube-OVN is a subchart", "test this upgrade on a real cluster")
-    is_reusing = command.reuses_stored_values(has_values=bool(values))
-    return ChartUpgrade(command, values, _read_addresses(command, values), keeps_installation=is_reusing)
+    upgrade = ChartUpgrade(
+        command,
+        values,
+        keeps_installation=command.reuses_stored_values(has_values=bool(values)),
+        chart=chart,
+        wait=wait,
+        # With --reuse-values, Helm also keeps the defaults of the installed chart.
+        chart_values={} if _keeps_old_defaults(command) else chart.values or {},
+        overridden_files=tuple(list_overridden_files(command, read_file, shown_values)),
+    )
+    _read_members(merge_values(upgrade.chart_values, values), chart.keys)  # This raises if the list is invalid.
+    return upgrade
+
+
+def _keeps_old_defaults(command: HelmCommand) -> bool:
+    return command.is_enabled("reuse-values") and not command.is_enabled("reset-values")
 
 
 def has_central_values(values: Mapping[str, Any]) -> bool:
@@ -156,7 +245,7 @@ def has_central_values(values: Mapping[str, Any]) -> bool:
     names = [
         name
         for keys in (CHART_V1, CHART_V2)
-        for name in (keys.members, keys.directory, keys.label, keys.central, *keys.defaults)
+        for name in (keys.members, keys.directory, keys.label, keys.tls, keys.central, *keys.defaults)
     ]
     return any(_look_up(values, name) not in (_ABSENT, None) for name in (*names, chart_keys.IMAGE_TAG))
 
@@ -164,30 +253,6 @@ def has_central_values(values: Mapping[str, Any]) -> bool:
 def replace_member_list(argument: str, addresses: Sequence[str]) -> str:
     """Replace the member list in an argument of ``--set`` with ``addresses``. Both charts accept escaped commas."""
     return _MEMBER_ASSIGNMENT.sub(lambda match: f"{match[1]}=" + "\\,".join(addresses), argument)
-
-
-def _list_possible_charts(command: HelmCommand) -> tuple[ChartKeys, ...]:
-    """Return the chart that the command names, or both if it is a copy under another name."""
-    match = _CHART_NAME.search(command.chart)
-    if match is None:
-        return CHART_V1, CHART_V2
-    return (CHART_V2,) if match["v2"] else (CHART_V1,)
-
-
-def _has_same_members(values: Mapping[str, Any], previous: ChartUpgrade, keys: ChartKeys) -> bool:
-    """Return whether ``values`` still has the member list that the upgrade ``previous`` passed to a chart."""
-    return bool(values.get(keys.members)) and values[keys.members] == previous.values.get(keys.members)
-
-
-def _read_addresses(command: HelmCommand, values: Mapping[str, Any]) -> tuple[str, ...]:
-    lists = {_read_members(values, keys) for keys in _list_possible_charts(command)} - {()}
-    if len(lists) > 1:
-        raise UnsupportedHelmInput(
-            f"cannot identify the chart {command.chart}",
-            f"{CHART_V1.members} and {CHART_V2.members} list different members",
-            "remove the value that your chart does not use",
-        )
-    return lists.pop() if lists else ()
 
 
 def _read_members(values: Mapping[str, Any], keys: ChartKeys) -> tuple[str, ...]:

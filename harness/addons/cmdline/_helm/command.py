@@ -1,4 +1,4 @@
-"""Parse the command line of ``helm upgrade``, with the options of Helm 3.19 and Helm 4.2."""
+"""Parse the command line of ``helm upgrade``. ``options.py`` lists its options."""
 
 from __future__ import annotations
 
@@ -7,28 +7,16 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from harness.addons.cmdline._helm.errors import RejectedByHelm
+from harness.addons.cmdline._helm.errors import RejectedByHelm, UnsupportedHelmInput
+from harness.addons.cmdline._helm.options import OPTIONS, SHORT_OPTIONS, Support
+from harness.addons.cmdline._helm.options import SET_OPTIONS as SET_OPTIONS  # noqa: PLC0414
 
-SET_OPTIONS = ("set-json", "set", "set-string", "set-file", "set-literal")
-"""The options that set single values. Helm applies them in this order, whatever their order on the command line."""
-_OPTIONS_WITH_VALUE = (
-    *SET_OPTIONS,
-    *("burst-limit", "ca-file", "cert-file", "color", "colour", "content-cache", "description", "history-max"),
-    *("key-file", "keyring", "kube-apiserver", "kube-as-group", "kube-as-user", "kube-ca-file", "kube-context"),
-    *("kube-tls-server-name", "kube-token", "kubeconfig", "labels", "namespace", "output", "password", "post-renderer"),
-    *("post-renderer-args", "qps", "registry-config", "repo", "repository-cache", "repository-config", "server-side"),
-    *("timeout", "username", "values", "version"),
-)
-_SWITCHES = (
-    *("atomic", "cleanup-on-fail", "create-namespace", "debug", "dependency-update", "devel", "dry-run", "enable-dns"),
-    *("disable-openapi-validation", "force", "force-conflicts", "force-replace", "help", "hide-notes", "hide-secret"),
-    *("insecure-skip-tls-verify", "install", "kube-insecure-skip-tls-verify", "no-hooks", "pass-credentials"),
-    *("plain-http", "render-subchart-notes", "reset-then-reuse-values", "reset-values", "reuse-values", "skip-crds"),
-    *("rollback-on-failure", "skip-schema-validation", "take-ownership", "verify", "wait", "wait-for-jobs"),
-)
-"""The options that take a value only after ``=``."""
-_SHORT_OPTIONS = {"f": "values", "h": "help", "i": "install", "l": "labels", "n": "namespace", "o": "output"}
-_OFF = ("0", "f", "false", "none")
+_OFF = ("0", "f", "false", "none", "hookonly")
+_BOOLEANS = ("0", "1", "f", "F", "false", "FALSE", "False", "t", "T", "true", "TRUE", "True")
+"""The values that Go's ``strconv.ParseBool`` accepts."""
+WAIT_STRATEGIES = ("watcher", "legacy", "hookOnly")
+"""The values of ``--wait`` that only Helm 4 accepts."""
+_SWITCH_VALUES = {"wait": (*_BOOLEANS, *WAIT_STRATEGIES), "dry-run": ("none", "client", "server", "true", "false")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +42,29 @@ class HelmCommand:
             raise RejectedByHelm("invalid argument for --values", str(error), "separate files with commas") from None
 
     def list_unknown_options(self) -> list[str]:
-        return [name for name, _ in self.options if name not in (*_OPTIONS_WITH_VALUE, *_SWITCHES)]
+        return [name for name, _ in self.options if name not in OPTIONS]
+
+    def check_options(self) -> None:
+        """Raise :class:`HelmError` unless every option is valid, and is either modeled or harmless."""
+        for name in self.list_unknown_options():
+            cause, fix = "Helm 3.19 and 4.2 lack it", "correct or remove it"
+            raise UnsupportedHelmInput(f"unknown Helm option '{name}'", cause, fix)
+        for name, value in self.options:
+            option = OPTIONS[name]
+            if not option.takes_value and value not in (allowed := _SWITCH_VALUES.get(name, _BOOLEANS)):
+                fix = f"omit the value, or use one of {', '.join(word for word in allowed if word.islower())}"
+                raise RejectedByHelm(f"invalid option --{name}={value}", "invalid argument", fix)
+            if option.support is Support.NOT_MODELED and (option.takes_value or self.is_enabled(name)):
+                fix = "remove the option, or test this upgrade on a real cluster"
+                raise UnsupportedHelmInput(f"--{name} is not simulated", option.reason, fix)
+
+    @property
+    def needs_helm_4(self) -> bool:
+        """Whether Helm 3 would reject the command."""
+        if any(name in OPTIONS and OPTIONS[name].needs_helm_4 for name, _ in self.options):
+            return True
+        has_json_object = any(text.lstrip().startswith("{") for text in self.get_all("set-json"))
+        return has_json_object or any(value in WAIT_STRATEGIES for value in self.get_all("wait"))
 
     @property
     def chart(self) -> str:
@@ -63,12 +73,12 @@ class HelmCommand:
 
     @property
     def upgrades_kube_ovn(self) -> bool:
+        """Whether the command may upgrade Kube-OVN. Only the chart's name or its Chart.yaml can confirm that."""
         return self.operands[:1] == ("upgrade",) and any("ovn" in operand for operand in self.operands[1:])
 
     @property
-    def has_values_file(self) -> bool:
-        """Whether the command names a values file, or the directory of a chart, which contains one."""
-        return bool(self.get_all("values")) or self.chart.startswith((".", "/"))
+    def has_chart_path(self) -> bool:
+        return self.chart.startswith((".", "/"))
 
     @property
     def is_read_only(self) -> bool:
@@ -95,7 +105,7 @@ def parse_helm_command(arguments: Sequence[str]) -> HelmCommand:
         for name, value in _split_option(word):
             if value is not None:
                 options.append((name, value))
-            elif name not in _OPTIONS_WITH_VALUE:
+            elif not _takes_value(name):
                 options.append((name, "true"))
             elif remaining:
                 options.append((name, remaining.popleft()))
@@ -111,8 +121,12 @@ def _split_option(word: str) -> Iterator[tuple[str, str | None]]:
         yield name, value if equals else None
         return
     for at, letter in enumerate(word[1:], 2):
-        name, rest = _SHORT_OPTIONS.get(letter, letter), word[at:]
-        if rest and (name in _OPTIONS_WITH_VALUE or rest.startswith("=")):
+        name, rest = SHORT_OPTIONS.get(letter, letter), word[at:]
+        if rest and (_takes_value(name) or rest.startswith("=")):
             yield name, rest.removeprefix("=")
             return
         yield name, None
+
+
+def _takes_value(name: str) -> bool:
+    return name in OPTIONS and OPTIONS[name].takes_value

@@ -21,8 +21,11 @@ def read_values(command: HelmCommand, read_file: FileReader, shown_values: str =
     """Return the values that ``command`` passes to the chart. Raise :class:`HelmError` if they cannot be read.
 
     A null remains in the result as None, because it deletes the chart's default. ``shown_values`` holds the values that
-    a runbook shows. They override the files, and stand in for the command's only file if that is not available.
+    a runbook shows. They override the files, and stand in for the command's only file if that is not available. They
+    do not apply to a command without a file that the operator could edit.
     """
+    if not has_editable_file(command):
+        shown_values = ""
 
     def require(name: str) -> bytes:
         content = read_file(name)
@@ -45,6 +48,29 @@ def read_values(command: HelmCommand, read_file: FileReader, shown_values: str =
             else:
                 apply_assignments(values, option, text, lambda name: require(name).decode(errors="replace"))
     return values
+
+
+def has_editable_file(command: HelmCommand) -> bool:
+    """Return whether ``command`` reads values from a file, other than standard input or a pipe."""
+    names = command.list_values_files()
+    return any(name != "-" and not name.startswith("/dev/") for name in names) if names else command.has_chart_path
+
+
+def list_overridden_files(command: HelmCommand, read_file: FileReader, shown_values: str) -> list[str]:
+    """Return the available values files in which ``shown_values`` replaces a different value."""
+    if not shown_values or not has_editable_file(command):
+        return []
+    shown, overridden = _parse_json_object(shown_values), []
+    for name in command.list_values_files() or [f"{command.chart}/values.yaml"]:
+        if _has_conflict(parse_values_file(name, read_file(name) or b""), shown):
+            overridden.append(name)
+    return overridden
+
+
+def _has_conflict(first: object, second: object) -> bool:
+    if isinstance(first, dict) and isinstance(second, dict):
+        return any(_has_conflict(first[key], second[key]) for key in first.keys() & second.keys())
+    return first != second
 
 
 def _parse_json_object(text: str) -> dict[str, Any]:

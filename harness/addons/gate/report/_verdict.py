@@ -115,6 +115,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
         yield Remark("limits", "run with nodes that the gate filled in", "filled-in nodes")
     if relies_on_stored_values(result.subject.data):
         yield Remark("limits", STORED_VALUES_ASSUMPTION, "stored Helm values")
+    for assumption in result.helm_assumptions:
+        yield Remark("limits", assumption.text, assumption.abbreviation)
     if (check := result.bash_check) is not None and check.outcome is BashOutcome.NOT_CHECKED:
         yield Remark("limits", f"not checked against bash: {check.fix or 'see -v'}", "no bash check (see -v)")
     if result.untested_hazards_reason:

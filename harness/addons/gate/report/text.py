@@ -351,6 +351,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(f"run with nodes that the gate filled in, because {result.subject.substitution}")
     if relies_on_stored_values(result.subject.data):
         limits.append(STORED_VALUES_ASSUMPTION)
+    limits += [assumption.text for assumption in result.helm_assumptions]
     if result.command_step_count:
         limits.append(describe_command_steps(result.command_step_count))
     if result.waived_steps and not result.has_unaccepted_waiver:

@@ -61,7 +61,7 @@ class Containers:
         self.nodes = create_nodes(cluster)
         self._container_files: dict[tuple[str, int], FileTree] = {}
         self._boot_ids: dict[str, str] = {}
-        self._helm_release = HelmRelease(cluster)
+        self.helm_release = HelmRelease(cluster, times.sleep)
 
     def container_shell(self, pod: Object, container: str) -> Shell:
         """Return a shell in a container of ``pod``. Raise :class:`NotRunning` if the container is unavailable."""
@@ -117,7 +117,7 @@ class Containers:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
         files = ProcessFiles(self.node_files(machine.name))
         files.cwd = "/root"
-        programs = {**system_programs(self._cluster, machine.name), "helm": self._helm_release.run_helm}
+        programs = {**system_programs(self._cluster, machine.name), "helm": self.helm_release.run_helm}
         return self._create_shell(machine.name, files, {}, programs)
 
     def node_files(self, node: str) -> FileTree:

@@ -26,6 +26,7 @@ from fake_kube import api_errors as answers
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
+from harness.addons.cmdline._helm.charts import Assumption
 from harness.addons.cmdline.normalize import strip_wrappers
 from harness.addons.lab._ovnswap_program import run_ovnswap
 from harness.addons.lab._stubs import Stub
@@ -117,6 +118,11 @@ class ApiServer(ChangeLog):
     def unsupported_requests(self) -> dict[str, dict[CallSite, float]]:
         """The requests that the lab received but does not support."""
         return self._containers.unknown
+
+    @property
+    def helm_assumptions(self) -> tuple[Assumption, ...]:
+        """The assumptions under which the lab simulated the program's Helm upgrades."""
+        return self._containers.helm_release.assumptions
 
     def record_unsupported(self, description: str) -> None:
         """Record that the current command has an effect that the lab does not simulate."""

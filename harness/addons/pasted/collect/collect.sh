@@ -430,7 +430,8 @@ collect() { # Print the body of the cluster file.
   apps=$(printf '%s\n' ovn-central kube-ovn-controller ovs $apps | sort -u | tr '\n' ',')
   pods=$(get "$common pod-template-hash controller-revision-hash annotations deletionTimestamp nodeName phase podIP
     ovn-nb-leader ovn-sb-leader controller.kubernetes.io/pod-deletion-cost lastTransitionTime containerStatuses restartCount ready
-    initContainerStatuses state running waiting terminated lastState exitCode finishedAt resources limits memory" \
+    initContainerStatuses state running waiting terminated lastState exitCode finishedAt resources limits memory
+    app.kubernetes.io/part-of" \
     -n "$namespace" pod -l "app in (${apps%,})")
   printf '%s\n' "$pods"
 

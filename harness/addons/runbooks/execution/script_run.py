@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
+from harness.addons.cmdline._helm.charts import Assumption, KnownHarm
 from harness.addons.lab._stubs import get_stubs
 from harness.addons.lab._workloads import watch_image_changes
 from harness.addons.lab.change_log import ChangeLog
@@ -81,7 +82,7 @@ from harness.runner._explain.stalls import find_longest_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
-from harness.util.tagged_text import find_tag, has_tag, tag
+from harness.util.tagged_text import find_tag, has_tag, keep_tags, tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -191,6 +192,12 @@ class ScriptRun:
     """The documented upstream bugs and limits that the run's events match, even if the run passed."""
     selected_failure: str = ""
     """The failure that :attr:`blame` must explain, or "" for the main one."""
+    harmful_upgrade: RecordedRequest | None = None
+    """A Helm upgrade whose effect is not simulated, but is known to cost quorum. Its ``what`` describes the harm."""
+    helm_assumptions: tuple[Assumption, ...] = ()
+    """The assumptions under which the lab simulated the script's Helm upgrades."""
+    has_changed_members: bool = False
+    """Whether NODE_IPS lists other addresses at the end than at the start."""
 
     @property
     def known_issue(self) -> str:
@@ -225,6 +232,8 @@ class ScriptRun:
     def _findings(self) -> RunFindings:
         if self.stopped:
             return RunFindings()
+        if self.harmful_upgrade is not None:
+            return RunFindings(unsafe=(with_symptom(self.harmful_upgrade.what, "harmful upgrade"),))
         end = self.judged.end
         violations = [problem for problem in end.violations if not self._is_part_of_recovery(problem)]
         lost = [str(Violation(NoLostWrite.id, text)) for text in end.lost]
@@ -348,6 +357,8 @@ class ScriptRun:
         return self._attribute_harm()
 
     def _attribute_harm(self) -> Blame | None:
+        if self.harmful_upgrade is not None and self._symptoms:
+            return Blame(self._symptoms[0], self.harmful_upgrade)
         symptoms = (self.selected_failure,) if self.selected_failure else self._symptoms
         harm = [symptom for symptom in symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
         if self.evidence is None or not harm:
@@ -528,7 +539,12 @@ def run_script(
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
-                    interpreted, player.objects, 127 if why else code, output, player.containers.unknown
+                    interpreted,
+                    player.objects,
+                    127 if why else code,
+                    output,
+                    player.containers.unknown,
+                    helm_assumptions=player.containers.helm_release.assumptions,
                 )
                 result = _add_failed_command(result, player, interpreted) if code and not why else result
                 return (
@@ -563,7 +579,13 @@ def run_script(
         code = _run_in_sandbox(lab, program, supervisor.is_over)
         result = lab.server.call_between_requests(
             partial(
-                supervisor.result, program, lab.server.objects, code, lab.read_output(), lab.server.unsupported_requests
+                supervisor.result,
+                program,
+                lab.server.objects,
+                code,
+                lab.read_output(),
+                lab.server.unsupported_requests,
+                helm_assumptions=lab.server.helm_assumptions,
             )
         )
         return replace(result, way="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
@@ -594,7 +616,7 @@ def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) 
 
 def _format_command(text: str) -> str:
     """Return the description of an unsupported command on one line, with its placeholders as the file has them."""
-    return " ".join(decode_placeholders(text).split())
+    return keep_tags(" ".join(decode_placeholders(text).split()), text)
 
 
 def sandbox_unavailable_reason() -> str:
@@ -710,6 +732,8 @@ class _RunSupervisor:
         code: int | None,
         output: str,
         noted: Mapping[str, Mapping[CallSite, float]],
+        *,
+        helm_assumptions: tuple[Assumption, ...],
     ) -> ScriptRun:
         """End the remaining faults and evaluate the run.
 
@@ -741,6 +765,8 @@ class _RunSupervisor:
             for what in noted
             for by, at in noted[what].items()
         ]
+        harmful = [request for request in missing if find_tag(request.what, KnownHarm)]
+        missing = [request for request in missing if request not in harmful]
         refused, misled = [], math.inf
         # If the lab could not install a database file, the state of the databases says nothing about the script.
         skipped_copies = [
@@ -760,6 +786,8 @@ class _RunSupervisor:
             refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
             if decides or unsupported.changes:
                 misled = min(misled, request.at)
+        # After an unsupported command, such as `helm get values`, an upgrade may lack values that it has in production.
+        harmful = [program.to_display_location(request) for request in harmful if request.at < misled]
         # A script that restores database files must stop the servers, so a loss of quorum is expected.
         rebuilds = program.rebuilds_databases or any(
             installs_database_file(request.typed.split() or [""]) for request in changes
@@ -793,6 +821,9 @@ class _RunSupervisor:
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             known_issues=find_known_issues(practice.observer),
+            helm_assumptions=helm_assumptions,
+            harmful_upgrade=next(iter(harmful), None),
+            has_changed_members=set(first.node_ips) != set(self._cluster.view().node_ips),
             output_before_damage=self._output_before_damage if not hits and self._has_safety_violation() else None,
         )
 

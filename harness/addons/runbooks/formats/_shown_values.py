@@ -6,7 +6,6 @@ A runbook often shows the content of a values file, and leaves it to the operato
 from __future__ import annotations
 
 import json
-import re
 import shlex
 from collections.abc import Iterator, Sequence
 from functools import reduce
@@ -14,7 +13,6 @@ from textwrap import dedent
 from typing import Any
 
 from harness.addons.cmdline._helm.charts import has_central_values
-from harness.addons.cmdline._helm.command import parse_helm_command
 from harness.addons.cmdline._helm.errors import HelmError
 from harness.addons.cmdline._helm.values import SHOWN_VALUES_VARIABLE
 from harness.addons.cmdline._helm.values_file import merge_values, parse_values_file
@@ -22,27 +20,22 @@ from harness.addons.runbooks.formats.source_file import SourceCommand, encode_pl
 
 
 def attach_shown_values(commands: Sequence[SourceCommand], blocks: Sequence[tuple[int, str]]) -> None:
-    """Export the shown values before each command that reads a values file. ``blocks`` holds (line, text) pairs.
+    """Export the shown values before each command that may run Helm. ``blocks`` holds (line, text) pairs.
 
     A command gets the values of all blocks above it. If there are none, it gets those of the first block below it.
     """
-    upgrades = [command for command in commands if not command.aside and _reads_values_file(command.text)]
+    upgrades = [command for command in commands if not command.aside and _may_upgrade(command.text)]
     shown = list(_parse_blocks(blocks)) if upgrades else []
     for command in upgrades if shown else ():
         above = [values for line, values in shown if line < command.line]
         values = shlex.quote(json.dumps(reduce(merge_values, above or [shown[0][1]])))
-        command.text = f"export {SHOWN_VALUES_VARIABLE}={values}; {command.text}; unset {SHOWN_VALUES_VARIABLE}"
+        # Nothing follows the command, which may end with a comment or a here-document. The next upgrade gets its own
+        # values, and the reader ignores them unless the command has a values file.
+        command.text = f"export {SHOWN_VALUES_VARIABLE}={values}; {command.text}"
 
 
-def _reads_values_file(text: str) -> bool:
-    """Return whether ``text`` is a single command that upgrades Kube-OVN with a values file."""
-    if not re.fullmatch(r"helm [^|&;#]*", text) or "<<" in text:
-        return False
-    try:
-        command = parse_helm_command(shlex.split(text.replace("\\\n", ""))[1:])
-    except (HelmError, ValueError):
-        return False
-    return command.upgrades_kube_ovn and command.has_values_file
+def _may_upgrade(text: str) -> bool:
+    return "upgrade" in text.partition("helm")[2]
 
 
 def _parse_blocks(blocks: Sequence[tuple[int, str]]) -> Iterator[tuple[int, dict[str, Any]]]:

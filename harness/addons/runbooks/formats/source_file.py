@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline._helm.chart_source import CHART_FILES
 from harness.addons.lab._script_paths import choose_script_directory
 from harness.addons.runbooks.formats._file_references import FileReferences
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
@@ -193,11 +194,16 @@ def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[s
 
 
 def _list_source_files(name: str, path: Path) -> list[tuple[str, Path]]:
-    """Return the name and path of the file ``path``, or of each script or Ansible file if it is a directory."""
+    """Return the name and path of the file ``path``, or of each relevant file if it is a directory.
+
+    These are Ansible's YAML files or else the shell scripts, and a Helm chart's Chart.yaml and values.yaml.
+    """
     if not path.is_dir():
         return [(name, path)]
     is_ansible = name.lstrip("./").startswith(("roles/", "group_vars", "host_vars", "inventory"))
     files = sorted(path.rglob("*.y*ml" if is_ansible else "[!.]*.sh"))
+    if (path / "Chart.yaml").is_file():
+        files += [path / file for file in CHART_FILES]
     return [(str(name / file.relative_to(path)), file) for file in files]
 
 

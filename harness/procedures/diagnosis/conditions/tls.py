@@ -8,18 +8,11 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import keeps_raft_on_tcp
 from harness.cluster.preflight import Check
+from harness.cluster.tls import is_tls_enabled as is_tls_enabled  # noqa: PLC0414
 from harness.procedures.diagnosis import advice_commands as kubectl
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers
 from harness.procedures.diagnosis.stray_servers import other_scheme
-
-
-def is_tls_enabled(view: ClusterView) -> bool | None:
-    """Return whether ovn-central has ENABLE_SSL set, as start-db.sh reads it, or None if the input does not show it."""
-    central = view.workload(CENTRAL)
-    environments = [central.env] if central is not None else []
-    environments += [pod.env for pod in view.pods_of(CENTRAL) if pod.active]
-    return next((env["ENABLE_SSL"] not in ("", "false") for env in environments if "ENABLE_SSL" in env), None)
 
 
 def _protocol_mismatch(view: ClusterView) -> tuple[str, tuple[str, ...]]:

@@ -16,7 +16,7 @@ from harness.addons.gate.report._stored_values import relies_on_stored_values
 from tests.support import helm
 from tests.support.views import healthy
 
-V1, V2, COPY = "kubeovn/kube-ovn", "oci://mirror/charts/kube-ovn-v2", "./cni"
+V1, V2, COPY = "kubeovn/kube-ovn", "oci://mirror/charts/kube-ovn-v2", "./vendor/kube-ovn-v2"
 VIEW = healthy(3).view()
 A, B = "10.0.0.1", "10.0.0.2"
 
@@ -38,7 +38,7 @@ def describe(options: str, chart: str = V1, view=VIEW) -> str:
         (V2, f"--set MASTER_NODES={A}", ()),
         ("./kube-ovn-v2-v1.16.2.tgz", f"--set MASTER_NODES={A}", ()),
         ("charts/kube-ovn/", f"--set masterNodes={A}", ()),
-        (COPY, f"--set MASTER_NODES={A}", (A,)),
+        (COPY, f"--set MASTER_NODES={A}", ()),
         (COPY, f"--set masterNodes={{{A}}}", (A,)),
     ],
 )
@@ -55,8 +55,8 @@ def test_upgrade_takes_members_from_key_of_its_chart(chart: str, options: str, a
         (V1, "--set-file MASTER_NODES=absent.txt", UnsupportedHelmInput),
         (V1, "--post-renderer ./patch", UnsupportedHelmInput),
         (V1, "--reuse-value", UnsupportedHelmInput),
-        (COPY, f"--set MASTER_NODES={A},masterNodes={B}", UnsupportedHelmInput),
-        (COPY, f"--set kube-ovn.MASTER_NODES={A}", UnsupportedHelmInput),
+        ("./cni", f"--set MASTER_NODES={A}", UnsupportedHelmInput),
+        ("acme/platform", f"--set kube-ovn.MASTER_NODES={A}", UnsupportedHelmInput),
     ],
 )
 def test_upgrade_raises_if_rejected_or_unknown(chart: str, options: str, error: type[HelmError]) -> None:
