@@ -389,6 +389,14 @@ def _is_young(view: ClusterView, pod: Pod) -> bool:
     return pod.created is None or view.at - pod.created < START_TIME
 
 
+def _is_stopped_by_removal(view: ClusterView, node: Node) -> bool:
+    """Return whether an incomplete removal has deleted the pod of ``node``, but neither database has kicked it."""
+    pod = view.central_pod(node.name)
+    if not node.ready or (pod is not None and pod.active) or not lists.is_rollout_controlled(view):
+        return False
+    return all(node.address in health.member_hosts(view, database) for database in DATABASES)
+
+
 def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ...] | None) -> list[Check]:
     """Check that ``node`` can join (NODE, MEMBER, LEFT, FILES).
 
@@ -408,10 +416,7 @@ def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ..
     pod = view.central_pod(node.name)
     # A pod cannot start if its NODE_IPS lacks its address. Its member is not dead, because the plan restarts the pod.
     barred = pod is not None and node.address not in split_list(pod.env.get("NODE_IPS", ""))
-    # The same holds for a member whose pod an incomplete removal has deleted, unless one database has kicked it.
-    is_stopped = node.ready and (pod is None or not pod.active) and lists.is_rollout_controlled(view)
-    is_stopped = is_stopped and all(node.address in health.member_hosts(view, database) for database in DATABASES)
-    will_return = barred or is_stopped or node.address in nb_leader.blocked_hosts(view)
+    will_return = barred or _is_stopped_by_removal(view, node) or node.address in nb_leader.blocked_hosts(view)
     for database in DATABASES:
         pair = view.leader(database)
         dead = node.address not in health.live_hosts(view, database) and not will_return
