@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from _ovnswap_pytest import _step_times, kind_options
+from _ovnswap_pytest import _step_times, kind_options, project
 
 if TYPE_CHECKING:
     from harness.cluster.client_history import History
@@ -35,7 +35,7 @@ RESERVED_PROPERTIES = ("backend", "seed", "unavailable", "kept", "installation")
 """The ``ovn.<name>`` user properties that the plugin uses to send test data to the xdist controller."""
 
 MARKERS = (
-    "ovn(backends=None, nodes=3): the backends that this scenario supports, and the default member count of `ovn()`",
+    "ovn(backends=None, nodes=None): the backends that this scenario supports, and the default member count of `ovn()`",
     "real_ovsdb: runs real ovsdb-server processes; added automatically to scenarios on the ovsdb backend",
     "slow: takes longer than a few seconds; deselect with -m 'not slow'",
     (
@@ -362,12 +362,15 @@ def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
     from harness.lab import Lab
 
     marker = request.node.get_closest_marker("ovn")
-    nodes = marker.kwargs.get("nodes", 3) if marker else 3
+    nodes = marker.kwargs.get("nodes") if marker else None
     options = request.config.stash[OPTIONS_KEY]
     if ovn_backend == "kind":
         request.getfixturevalue("ovn_kind_cluster")
     factory = kind_session.KindLab if ovn_backend == "kind" else Lab
-    lab = factory(ovn_backend, keep=options.keep, time_scale=options.time_scale, nodes=nodes)
+    stated = project.read_stated_spec(request.config)
+    lab = factory(
+        ovn_backend, keep=options.keep, time_scale=options.time_scale, nodes=nodes, stated=stated, skip=pytest.skip
+    )
     try:
         yield lab
     finally:
@@ -550,6 +553,8 @@ class BackendTally:
             terminalreporter.write_line(f"backend {name} is required, but no test ran on it", red=True)
         if self._installation is not None:
             terminalreporter.write_line(kind_session.format_installation(self._installation))
+        if statement := project.describe_statement(terminalreporter.config, self._run_log.versions):
+            terminalreporter.write_line(statement)
         is_emulated = self._installation is not None and not self._installation["chart"]
         for line in format_releases(self._run_log.versions, is_emulated=is_emulated):
             terminalreporter.write_line(line)

@@ -13,7 +13,6 @@ from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, NEWEST_KUBERNETES
 from harness.cluster.spec import TODAY
 
 _ALL_VERSIONS = "Kubernetes {kubernetes}, Kube-OVN {kube_ovn}, OVS {ovs}"
-_RELEASE_OPTIONS = "--kube-ovn {kube_ovn} --kubernetes {kubernetes}"
 STATEMENTS = (
     ("README.md", f"tested: 3 members on {_ALL_VERSIONS}"),
     ("README.zh.md", f"tested: 3 members on {_ALL_VERSIONS}"),
@@ -22,13 +21,9 @@ STATEMENTS = (
     ("docs/explanation/design.md", "from v1.10.0 up to {newest_kube_ovn}"),
     ("docs/how-to/lint.md", "must succeed on both v1.13.15 and {kube_ovn}"),
     ("docs/how-to/rehearse.md", "tested: Kube-OVN {kube_ovn}; Kubernetes {kubernetes}"),
-    ("docs/quickstart.md", _RELEASE_OPTIONS),
-    ("docs/quickstart.md", "--ovs {ovs}"),
     ("docs/reference/gate.md", "the newest examined release, Kube-OVN {kube_ovn}, or to Kubernetes {kubernetes}"),
     ("docs/reference/pytest.md", "Sets the release. The default is {kube_ovn}"),
-    ("docs/reference/rehearsals.md", f"| Any other rehearsal | {_ALL_VERSIONS}"),
-    ("docs/tutorial.md", _RELEASE_OPTIONS),
-    ("docs/tutorial.md", "--ovs {ovs}"),
+    ("docs/reference/rehearsals.md", "examined releases: Kubernetes {kubernetes}, Kube-OVN {kube_ovn} and OVS {ovs}"),
 )
 """Each file with a template for its statement. The fields are the keys of :data:`CURRENT_VALUES`."""
 

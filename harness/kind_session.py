@@ -153,7 +153,7 @@ class KindLab(Lab):
     def closing(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> Iterator[LabExecutor]:
         from harness.executors.kind.executor import KindExecutor, unsupported_reason
 
-        if reason := unsupported_reason(spec or ClusterSpec(members=self._nodes)):
+        if reason := unsupported_reason(spec or self.spec()):
             pytest.skip(reason)
         with super().closing(spec, tape) as executor:
             if spec is not None and spec.version_compatibility:

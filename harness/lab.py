@@ -6,13 +6,17 @@ and files that remain after ``close``. ``where()`` returns the location of a kep
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from typing import Any
 
 from harness import executors
 from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
 from harness.executor import LabExecutor, LabResources, find_optional_method, list_leftovers
+from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported
+from harness.rehearsal.lab_setup import in_initial_state
 from harness.report.scenario_runs import current_log
 from harness.tape import Tape
 
@@ -24,38 +28,73 @@ class Lab:
     fixture, so use :meth:`closing` to limit a cluster to a ``with`` block.
     """
 
-    def __init__(self, backend: str, *, keep: bool = False, time_scale: float | None = None, nodes: int = 3) -> None:
+    def __init__(
+        self,
+        backend: str,
+        *,
+        keep: bool = False,
+        time_scale: float | None = None,
+        nodes: int | None = None,
+        stated: ClusterSpec | None = None,
+        skip: Callable[[str], object] | None = None,
+    ) -> None:
         """Create the factory.
 
         With ``keep``, clusters and files are not removed, and ``kept`` lists their locations. ``time_scale`` overrides
-        the value in every spec.
+        the value in every spec. ``nodes`` is the default number of members, and ``stated`` is the project's cluster.
+        ``skip`` is called with the reason if the backend cannot provide a cluster. It must raise an exception.
         """
         self.backend = backend
         self.kept: list[str] = []
         self._keep = keep
         self._time_scale = time_scale
         self._nodes = nodes
+        self._stated = stated
+        self._skip = skip
         self._open = ExitStack()
 
-    def __call__(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> LabExecutor:
-        """Create a healthy cluster in which every member is a caught-up voter. See :func:`harness.executors.create`.
+    def spec(self, members: int | None = None, spares: int = 0, **fields: Any) -> ClusterSpec:
+        """Return the cluster that ovnswap.toml states, or else the default cluster, with the given fields replaced.
 
-        Without ``spec``, the marker ``ovn(nodes=...)`` sets the number of members. ``tape`` supplies a simulation's
-        random delays and event order. By default, there is no random variation.
+        A cluster file supplies the nodes unless you pass ``members`` or ``nodes``. ``spares`` is then a minimum.
+        """
+        members = self._nodes if members is None else members
+        stated = self._stated or ClusterSpec()
+        if stated.nodes and members is None and "nodes" not in fields and self.backend != "kind":
+            if stated.spares < spares:
+                problem = f"the cluster file has {stated.spares} spare nodes, but the scenario needs {spares}"
+                raise BadInput(problem, todo="collect the file after adding a node, or pass members for other nodes")
+            return replace(drop_unsupported(self.backend, stated), **fields)
+        members = stated.members if members is None else members
+        return ClusterSpec(members=members, spares=spares, **{"versions": stated.versions, **fields})
+
+    def __call__(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> LabExecutor:
+        """Create a cluster. Every member is a caught-up voter, unless ``spec`` has initial faults.
+
+        ``spec`` defaults to :meth:`spec`. If it sets no versions, it gets those of the stated cluster. ``tape``
+        supplies a simulation's random delays and event order. By default, there is no random variation.
         """
         return self._open.enter_context(self.closing(spec, tape))
 
     @contextmanager
     def closing(self, spec: ClusterSpec | None = None, tape: Tape | None = None) -> Iterator[LabExecutor]:
         """Create a cluster that is removed at the end of the ``with`` block."""
-        spec = spec or ClusterSpec(members=self._nodes)
+        spec = spec or self.spec()
+        if self._stated is not None:
+            spec = spec.with_default_versions(self._stated.versions)
+        check_references(spec)
+        if reason := explain_unsupported(self.backend, spec):
+            if self._skip is not None:
+                self._skip(reason)
+            raise BadInput(reason, todo="remove the field, or use another backend")
         if self._time_scale is not None:
             spec = replace(spec, time_scale=self._time_scale)
         executor = executors.create(self.backend, spec, tape=tape, keep=self._keep)
         if self.backend != "kind":  # A kind cluster runs the installed releases, which may differ from the spec.
             current_log().versions.add(spec.versions)
         try:
-            yield executor
+            with in_initial_state(executor, spec):
+                yield executor
         finally:
             executor.close()
             if self._keep:

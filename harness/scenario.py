@@ -27,10 +27,12 @@ from harness.cluster._runs.commands import CommandCall, require_command_log
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.spec import TODAY, ClusterSpec
+from harness.cluster.spec import TODAY
+from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
 from harness.executor import LabExecutor
 from harness.executors._setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, Invariant, Violation
+from harness.lab import Lab
 from harness.procedures._stop.checks import is_allowed
 from harness.procedures._stop.live import check_live_stop
 from harness.procedures.diagnosis.node_lists import reconcile_steps
@@ -69,19 +71,21 @@ T = TypeVar("T")
 
 
 def cluster(
-    make: ClusterFactory, members: int, spares: int = 0, *, kube_ovn: str = "", **options: object
+    make: ClusterFactory, members: int | None = None, spares: int = 0, *, kube_ovn: str = "", **options: object
 ) -> LabExecutor:
     """Create a cluster with the ``ovn`` fixture. ``options`` are further fields of :class:`ClusterSpec`.
 
-    ``kube_ovn`` selects a release, such as ``v1.16.2``, with the OVS that it ships and a current Kubernetes.
+    The defaults are those of the cluster that ovnswap.toml states. ``kube_ovn`` selects a release, such as ``v1.16.2``,
+    with the OVS that it ships and the stated or a current Kubernetes.
     """
+    lab = make if isinstance(make, Lab) else Lab("sim")
     if kube_ovn:
         if "versions" in options:
             raise ValueError("kube_ovn and versions cannot be combined")
         if not (ovs := ovs_patch_release(kube_ovn)):
             raise ValueError(f"kube_ovn must be a release since v1.10.0, such as v1.16.2, not {kube_ovn!r}")
-        options["versions"] = replace(TODAY, kube_ovn=kube_ovn, ovs=ovs)
-    return make(ClusterSpec(members=members, spares=spares, **options))  # type: ignore[arg-type]
+        options["versions"] = replace(lab.spec().with_default_versions(TODAY).versions, kube_ovn=kube_ovn, ovs=ovs)
+    return make(lab.spec(members, spares, **options))
 
 
 def observe(

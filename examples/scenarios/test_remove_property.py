@@ -1,4 +1,4 @@
-"""A property test: removing a node keeps quorum, for any cluster size, target and schedule.
+"""A property test: removing a node keeps quorum, for any target and schedule.
 
 It tests the procedure in runbooks/ours.py.
 """
@@ -7,9 +7,8 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from harness import ClusterSpec, Tape, scenario
+from harness import Tape, scenario
 from harness.cluster import DATABASES
-from harness.cluster.spec import TODAY
 from runbooks import ours
 
 
@@ -21,15 +20,13 @@ from runbooks import ours
     report_multiple_bugs=False,  # Stop at the first failure.
 )
 @given(
-    members=st.integers(3, 5),
     role=st.sampled_from(["leads-neither", "leads-nb", "leads-sb", "leads-both"]),
     compatibility=st.sampled_from(["", "25.03"]),  # OVN_VERSION_COMPATIBILITY, which chart v2 sets by default.
     seed=st.integers(0, 2**32 - 1),
 )
-def test_remove_never_loses_quorum(ovn, members, role, compatibility, seed):
+def test_remove_never_loses_quorum(ovn, role, compatibility, seed):
     # All examples share the ovn fixture, so each one creates and closes its own cluster.
-    # TODAY has the newest examined releases.
-    spec = ClusterSpec(members=members, versions=TODAY, version_compatibility=compatibility)
+    spec = ovn.spec(version_compatibility=compatibility)  # The releases and the size come from ovnswap.toml.
     with ovn.closing(spec, Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)
 

@@ -5,14 +5,13 @@
 
 from harness import scenario
 from harness.cluster import DATABASES
-from harness.cluster.spec import TODAY
 from runbooks import replacement
 
 
 def test_replace_keeps_quorum_and_every_write(ovn):
-    cluster = scenario.cluster(ovn, members=3, spares=1, versions=TODAY)
+    cluster = scenario.cluster(ovn, spares=1)  # The releases and the size come from ovnswap.toml.
     old_node = scenario.target(cluster, "leads-both")
-    new_node = cluster.view().nodes[-1].name
+    new_node = next(node.name for node in cluster.view().nodes if node not in cluster.view().labelled())
 
     outcome = scenario.swap(cluster, replacement.replace(cluster.view(), old_node, new_node))
 

@@ -7,9 +7,8 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from harness import ClusterSpec, FaultKind, Tape, scenario, strategies
+from harness import FaultKind, Tape, scenario, strategies
 from harness.cluster import DATABASES
-from harness.cluster.spec import TODAY
 from runbooks import replacement
 
 FAULT_KINDS = (FaultKind.CRASH, FaultKind.PAUSE, FaultKind.PARTITION, FaultKind.NODE_DOWN)
@@ -23,13 +22,12 @@ FAULT_KINDS = (FaultKind.CRASH, FaultKind.PAUSE, FaultKind.PARTITION, FaultKind.
     report_multiple_bugs=False,  # Stop at the first failure.
 )
 @given(
-    members=st.sampled_from([5, 3]),
     role=st.sampled_from(["leads-neither", "leads-both"]),
     seed=st.integers(0, 2**32 - 1),
     data=st.data(),
 )
-def test_replace_survives_one_fault(ovn, members, role, seed, data):
-    spec = ClusterSpec(members=members, spares=1, versions=TODAY)
+def test_replace_survives_one_fault(ovn, role, seed, data):
+    spec = ovn.spec(spares=1)  # The releases and the size come from ovnswap.toml.
     faults = data.draw(strategies.fault_plans(spec, FAULT_KINDS, within=180, most=1).filter(lambda plan: plan.faults))
     with ovn.closing(spec, Tape(seed=seed)) as cluster:
         old_node = scenario.target(cluster, role)
@@ -41,7 +39,7 @@ def test_replace_survives_one_fault(ovn, members, role, seed, data):
         scenario.assert_end(outcome)  # No acknowledged write was lost, and the cluster is healthy.
         assert scenario.command_calls(cluster)[-1].title == "remove the silence"
         # Three members lose quorum if one fails while another restarts. Writes can then stall until the fault ends.
-        if members == 5:
+        if spec.members >= 5:
             scenario.assert_quorum_never_lost(outcome)
             for database in DATABASES:  # The limit allows for an election and for ovn-northd's reconnection.
                 assert outcome.stall(database) <= 60, f"{database} stalled"

@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 from dataclasses import replace
 
 import click
+from click.core import ParameterSource
 
 from harness import executors
 from harness.cli.interrupts import protect_cleanup
@@ -208,7 +209,7 @@ def _is_release_requested(options: RehearseOptions) -> bool:
         return True
     context = click.get_current_context()
     # A replay command names the simulator's releases, even if it repeats a run with the offline image.
-    is_replay = options.is_one_run and is_option_set(context, "kubernetes")
+    is_replay = options.is_one_run and context.get_parameter_source("kubernetes") is ParameterSource.COMMANDLINE
     return is_option_set(context, "kube_ovn") and not is_replay
 
 

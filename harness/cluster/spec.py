@@ -25,6 +25,9 @@ header (the cluster ID and server ID) in a separate file.
 Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
 """
 
+_UNSET_VERSIONS = replace(EXAMPLE_VERSIONS)
+"""An equal object, whose identity shows that the creator of a :class:`ClusterSpec` has not chosen its versions."""
+
 TODAY = Versions(kubernetes=(1, 36), kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
 """The newest examined releases, which ``lab``, ``gate`` and ``rehearse`` use by default. Upstream has newer ones."""
 
@@ -92,7 +95,7 @@ class ClusterSpec:
         sizes: The sizes that determine how long servers and ovn-northd are busy (``sim`` only). With None, no operation
           takes any time. See :mod:`harness.cluster.costs`.
         deferred_lists: Each DaemonSet whose OVN_DB_IPS is outdated at the start, with the nodes that it lists.
-        leaders: The members that lead nb and sb, in this order, when a rehearsal starts. By default, the first member
+        leaders: The members that lead nb and sb, in this order, at the start. By default, the first member
           leads both.
         has_tls: Whether the real cluster has ENABLE_SSL set, or None if that is unknown. A lab compares the values of a
           Helm upgrade with it. It does not make the lab's servers use TLS.
@@ -100,7 +103,7 @@ class ClusterSpec:
 
     members: int = 3
     spares: int = 0
-    versions: Versions = EXAMPLE_VERSIONS
+    versions: Versions = _UNSET_VERSIONS
     election_timer_ms: int = 5000
     placement: str = "selector"
     time_scale: float = 0.1
@@ -123,6 +126,10 @@ class ClusterSpec:
     deferred_lists: tuple[tuple[str, tuple[str, ...]], ...] = field(default=(), repr=False)
     leaders: tuple[str, ...] = field(default=(), repr=False)
     has_tls: bool | None = field(default=None, repr=False)
+
+    def with_default_versions(self, versions: Versions) -> ClusterSpec:
+        """Return this specification with ``versions``, unless it was created with versions of its own."""
+        return replace(self, versions=versions) if self.versions is _UNSET_VERSIONS else self
 
     def node_names(self) -> tuple[str, ...]:
         if self.nodes:

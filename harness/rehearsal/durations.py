@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Versions, health
-from harness.cluster._running_releases import select_simulated_release
-from harness.cluster.kube_ovn_releases import ovs_patch_release
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.sizes import DatabaseSizes, database_sizes
-from harness.cluster.spec import EXAMPLE_VERSIONS, EXTRA_WORKLOADS, ClusterSpec, with_installation
+from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import WaitTimeout
 from harness.procedures._switch_forecast import SwitchForecast, forecast_switch_restarts
@@ -158,21 +157,13 @@ def build_matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
     spec = ClusterSpec(
         members=len(members),
         spares=len(new_targets),
-        versions=_select_versions(view),
+        versions=select_lab_versions(view),
         election_timer_ms=view.election_timer_ms or 5000,
         sizes=database_sizes(view),
         nodes=tuple(nodes),
         down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
     )
     return with_installation(spec, view)
-
-
-def _select_versions(view: ClusterView) -> Versions:
-    """Return the cluster's versions, and those of the example cluster where they are unknown."""
-    versions = view.versions
-    kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else EXAMPLE_VERSIONS.kubernetes
-    ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or EXAMPLE_VERSIONS.ovs
-    return Versions(kubernetes, select_simulated_release(view) or EXAMPLE_VERSIONS.kube_ovn, ovs)
 
 
 def format_clock(seconds: float) -> str:

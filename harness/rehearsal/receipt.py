@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from enum import Enum, auto
 from typing import Any
@@ -22,6 +22,7 @@ from harness.util.tagged_text import has_tag, tag
 RECEIPT_KIND = "RehearsalReceipt"
 FORMAT_VERSION = 2
 """The receipt format version. Increment it when the meaning of a field changes."""
+INCOMPLETE = "incomplete"
 REHEARSE_AGAIN = "rehearse the plan again with --report DIR"
 
 LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
@@ -121,7 +122,7 @@ def build_receipt(
         determinism: The result of the determinism check.
     """
     determinism = determinism if determinism is not None else DeterminismCheck()
-    request = case.wanted
+    request, result = case.wanted, verdict(tally, determinism, stopped, fault_step_combinations)
     return {
         "kind": RECEIPT_KIND,
         "format": FORMAT_VERSION,
@@ -144,7 +145,8 @@ def build_receipt(
         "runsThereAre": total,
         "coverage": {"cellsTried": len(tally.tried), "cells": fault_step_combinations},
         "partial": stopped or None,
-        "verdict": verdict(tally, determinism, stopped, fault_step_combinations),
+        "outcome": classify_outcome(result, is_stopped=bool(stopped), faults=faults),
+        "verdict": result,
         "tried": coverage_extent(len(tally.tried), fault_step_combinations, stopped),
         "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
@@ -179,6 +181,16 @@ def verdict(
         is_interrupted(stopped) and coverage_extent(len(tally.tried), fault_step_combinations, stopped) == LESS
     )
     return "passed" if tally.effective_runs and not is_too_short else "nothing"
+
+
+def classify_outcome(result: str, *, is_stopped: bool, faults: Collection[str]) -> str:
+    """Return ``failed``, ``incomplete`` or ``passed`` for a rehearsal whose :func:`verdict` is ``result``.
+
+    That verdict is also ``passed`` after only some of the runs, because released readers reject any new value.
+    """
+    if result == "failed":
+        return result
+    return "passed" if result == "passed" and not is_stopped and FAULTS.keys() <= set(faults) else INCOMPLETE
 
 
 def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:
@@ -270,7 +282,7 @@ def describe_coverage(receipt: Receipt) -> str:
     runs += f" with {plans}" if plans != "single faults" else ""
     if isinstance(again := fields.get("again"), dict) and not again.get("deterministic", True):
         runs += ", which were NOT DETERMINISTIC"
-    runs += f", partial: {receipt.incomplete_reason}" if receipt.incomplete_reason else ""
+    runs += f", {INCOMPLETE}: {receipt.incomplete_reason}" if receipt.incomplete_reason else ""
     if not omitted:
         return f"{runs}; all {len(FAULTS)} fault types were selected"
     selected = [name for name in FAULTS if name not in omitted]

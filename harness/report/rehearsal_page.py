@@ -19,8 +19,8 @@ from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal import single_run
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.receipt import classify_outcome
 from harness.rehearsal.single_run import RunSummary
 from harness.report._rehearsal.change import build_plan_section, build_rollback_section
 from harness.report._rehearsal.grid import build_grid
@@ -96,10 +96,7 @@ def rehearsal_page(
 
 
 def _page_verdict(rehearsal: Rehearsal) -> str:
-    if rehearsal.verdict == "failed":
-        return "failed"
-    is_complete = rehearsal.complete and FAULTS.keys() <= set(rehearsal.troubles)
-    return "passed" if rehearsal.verdict == "passed" and is_complete else "partial"
+    return classify_outcome(rehearsal.verdict, is_stopped=not rehearsal.complete, faults=rehearsal.troubles)
 
 
 def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -> Iterator[tuple[str, str]]:

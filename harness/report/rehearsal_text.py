@@ -24,7 +24,14 @@ from harness.rehearsal.campaign import (
 )
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent, determinism_data, is_interrupted, worst_metrics_data
+from harness.rehearsal.receipt import (
+    FIRST_ROUND,
+    classify_outcome,
+    coverage_extent,
+    determinism_data,
+    is_interrupted,
+    worst_metrics_data,
+)
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report._rehearsal.brief import (
@@ -308,7 +315,7 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
     yield f"rehearsed: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure (plan {rehearsal.digest})"
     yield f"on: {rehearsal.where}"
     if rehearsal.stopped:
-        yield f"partial: {rehearsal.stopped}"
+        yield f"incomplete: {rehearsal.stopped}"
     yield (
         f"took: {rehearsal.seconds:.0f} s, "
         f"{tally.runs / rehearsal.seconds if rehearsal.seconds else 0:.1f} runs per second"
@@ -555,6 +562,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "again": determinism_data(rehearsal.again),
         "places": rehearsal.places,
         "seconds": round(rehearsal.seconds, 1),
+        "outcome": classify_outcome(rehearsal.verdict, is_stopped=not rehearsal.complete, faults=rehearsal.troubles),
         "partial": rehearsal.stopped or None,
         "coverage": {"cellsTried": len(tally.tried), "cells": rehearsal.cells},
         "faultsChosen": list(rehearsal.troubles),

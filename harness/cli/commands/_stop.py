@@ -124,7 +124,7 @@ def apply_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
     names = _move_files_to_source(context, targets)
     source = ClusterSource.from_context(context, modifies_cluster=True)
     source.require_cluster()
-    if source.files:
+    if source.files and not source.stated_file:
         todo = "use --backend kube without files, or check the file with `ovnswap check stop`"
         raise BadInput("apply stop needs a live cluster", why="it moves leaderships and takes the lock", todo=todo)
     request = _build_request(context, names, source)

@@ -67,9 +67,10 @@ def _apply(
     context: click.Context, request: PlanRequest, plan: Plan | None = None, *, unattended: bool, **_: object
 ) -> None:
     parsed_options = RunOptions.from_context(context)
-    source = ClusterSource.from_context(context, modifies_cluster=True)
-    if plan is not None and plan.lab is not None:
-        source = with_recorded_releases(source, plan.lab)
+    recorded = plan.lab if plan is not None else None
+    source = ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded)
+    if recorded is not None:
+        source = with_recorded_releases(source, recorded)
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
     assert source.backend is not None, "a command that changes the cluster always has a backend"
     if unattended and (source.files or not source.is_cluster):

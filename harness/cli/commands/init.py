@@ -67,7 +67,7 @@ def init(
         commands.insert(0, f"cd {shlex.quote(str(directory))}")
     click.echo("next: " + "\n      ".join(commands))
     if kube_ovn is None or kubernetes is None:
-        click.echo(f"      then state your releases in {CONFIG_FILE}, or the gate tests the newest examined ones")
+        click.echo(f"      then state your releases in {CONFIG_FILE}, or everything tests the newest examined ones")
     click.echo(f"      then edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
     if repository is not None:
         target = shlex.quote(os.path.relpath((repository / WORKFLOW_PATH).parent, directory.resolve()))

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 import click
 from click.core import ParameterSource
@@ -37,6 +37,10 @@ POLL_INTERVAL = 1.0
 
 EXIT_GRACE_PERIOD = 2.0
 """The seconds to wait for the user's command to exit after each signal, before sending a stronger one."""
+
+if TYPE_CHECKING:
+    from harness.cli.inputs.cluster_source import ClusterSource
+    from harness.cluster.spec import ClusterSpec
 
 BACKENDS = ("sim", "ovsdb")
 """The backends that ``ovnswap lab`` supports. Both use a simulated Kubernetes."""
@@ -125,7 +129,6 @@ def lab(
         from harness.cli.inputs._default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
         from harness.cli.inputs.lab_spec import build_lab_spec
-        from harness.cli.options.run import reconstruct_command
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
         raise BadInput(
@@ -149,7 +152,7 @@ def lab(
         print_message("note: kubectl not found; on Debian, install the package kubernetes-client")
     # Use current releases only if the user gave no seed and no cluster file. A seeded run keeps the original default
     # releases, so that the same seed reproduces the same run in later ovnswap versions.
-    uses_current_releases = not (game_day or source.files) and source.options.seed is None
+    uses_current_releases = source.is_stated or (not (game_day or source.files) and source.options.seed is None)
     if uses_current_releases:
         source = with_current_releases(source)
     else:
@@ -157,13 +160,8 @@ def lab(
         report_older_releases(source, "--game-day with a number" if game_day else "--seed")
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
-    replay_command = shlex.split(reconstruct_command(context))
     spec = build_lab_spec(context, source)
-    if not source.files or source.options.kube_ovn:
-        releases = spec.versions.options(ovs=source.backend == "sim").items()
-        replay_command += [
-            word for option, release in releases if option not in replay_command for word in (option, release)
-        ]
+    replay_command = _build_replay_command(context, source, spec)
     replay_command += ["--", *command] if command else []
     description = source.describe()
     if game_day is not None:
@@ -263,6 +261,21 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
             return
         time.sleep(POLL_INTERVAL)
         response = remote.send_request(folder, "event", {"since": printed})
+
+
+def _build_replay_command(context: click.Context, source: ClusterSource, spec: ClusterSpec) -> list[str]:
+    """Return a command that creates the same lab, even if the defaults or ovnswap.toml change."""
+    from harness.cli.options.run import reconstruct_command
+
+    command = shlex.split(reconstruct_command(context))
+    if source.stated_file:
+        command += ["--from", source.stated_file]
+    elif source.is_stated and "--members" not in command:
+        command += ["--members", str(spec.members)]
+    if not source.files or source.options.kube_ovn or source.stated_file:
+        releases = spec.versions.options(ovs=source.backend == "sim").items()
+        command += [word for option, release in releases if option not in command for word in (option, release)]
+    return command
 
 
 def _run_practice_session(

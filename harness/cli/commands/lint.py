@@ -106,6 +106,8 @@ def lint(context: click.Context, /, **_: object) -> None:
     reject_cluster_file(content, options.file, "lint RUNBOOK")
     select_stubs(context, [options.file])
     source = ClusterSource.from_context(context)
+    if source.stated_file:  # Check the runbook against that file, as if it were an argument.
+        source = replace(source, backend=None, files=(source.stated_file,), unnamed=False)
     warn_unchecked_rollback(content, options.file)
     with parsing_file(options.file):
         procedures, findings, releases = _read_or_run(context, source, content, options)

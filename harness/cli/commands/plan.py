@@ -20,6 +20,7 @@ from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
 from harness.cluster import ClusterView
+from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode
@@ -91,6 +92,8 @@ def _plan(
         # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
         uid = (source.is_cluster and source.options.allow_cluster) or ""
         new_plan = replace_fields(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
+        if snapshot.view.versions.kube_ovn:  # A rehearsal of the saved plan then uses the cluster's releases.
+            new_plan = replace_fields(new_plan, lab=select_lab_versions(snapshot.view))
     if source.is_cluster:
         from harness.operations.apply import check_release
 

@@ -326,7 +326,7 @@ def _rehearse(
         pace=options.pace,
         moved=options.another_leads,
         core=options.core,
-        max_stall=options.max_stall,
+        max_stall=context.params["max_stall"],  # It may now come from ovnswap.toml.
     )
     if runbook is not None:
         from harness.cli import _export_rehearsal
@@ -410,15 +410,19 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
 
     The default is the newest examined releases. A saved ``plan`` uses the releases recorded in it, if any.
 
-    Some input may come from an earlier ovnswap version and must reproduce the same run, so it keeps the original
-    default releases. This applies to a saved plan without recorded releases, an exported plan (the file content
+    Unless ovnswap.toml states the cluster for every command, some input keeps the original default releases,
+    because it may come from an earlier ovnswap version and must reproduce the same run.
+    This applies to a saved plan without recorded releases, an exported plan (the file content
     ``text``), ``--seed``, ``--replay-schedule`` and ``--at``. Only a single run with one of these three options can be
     a replay command, so only that run also keeps its OVS release if ``--kube-ovn`` is given.
     """
-    source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True))
+    recorded = plan.lab if plan is not None else None
+    source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded))
+    if source.is_stated:
+        return source
     is_replay = options.is_one_run and bool(options.hits or options.tape_text or source.options.seed is not None)
-    if plan is not None and plan.lab is not None:
-        source = with_recorded_releases(source, plan.lab)
+    if recorded is not None:
+        source = with_recorded_releases(source, recorded)
         return with_replayed_ovs(source) if is_replay else source
     if source.backend == "kind" and plan is None:  # No earlier ovnswap version could rehearse on kind.
         return with_current_releases(source)
@@ -476,7 +480,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     case = replace(case, spec=select_leaders(context, case.spec, lab.leaders))
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
     case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.another_leads, hits=planned_faults)
-    case = replace(case, max_stall=options.max_stall)
+    case = replace(case, max_stall=context.params["max_stall"])
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
         replay_arguments = ReplayArguments(

@@ -18,9 +18,10 @@ from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs import stdin as standard_input
 from harness.cli.inputs._paths import expand_directories, has_path_syntax
 from harness.cli.inputs.files import display_name
+from harness.cli.inputs.stated_cluster import apply_stated_cluster
 from harness.cli.options.values import ClusterOptions, selected_versions
 from harness.cluster import Versions
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
 
 DEFAULT_BACKEND = "sim"
@@ -59,10 +60,19 @@ class ClusterSource:
     """The lab's releases, unless options or files override them."""
     pinned_ovs: str = ""
     """The OVS release of a saved plan or a replayed run. It takes precedence over the one that ``--kube-ovn`` ships."""
+    is_stated: bool = False
+    """Whether ovnswap.toml supplies the lab's defaults."""
+    stated_file: str = ""
+    """The cluster file from ovnswap.toml that the lab copies. If the lab is modified, it is also in ``files``."""
 
     @classmethod
     def from_context(
-        cls, context: click.Context, *, modifies_cluster: bool = False, pipes: bool = False
+        cls,
+        context: click.Context,
+        *,
+        modifies_cluster: bool = False,
+        pipes: bool = False,
+        recorded: Versions | None = None,
     ) -> ClusterSource:
         """Determine the source of the cluster from the command's options. Raises :class:`BadInput` if they conflict.
 
@@ -70,6 +80,7 @@ class ClusterSource:
             modifies_cluster: Whether the command modifies the cluster. If so, files can only describe the cluster that
                 a lab copies.
             pipes: Whether to read the cluster from stdin if no other source is specified.
+            recorded: The releases of a saved plan, which take precedence over those in ovnswap.toml.
         """
         options = ClusterOptions.from_params(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
@@ -116,7 +127,19 @@ class ClusterSource:
         )
         source = cls(options, backend, files, unnamed)
         same_cluster.set_current_cluster(source._selection_arguments(specified))
-        return source
+        return source._with_stated_cluster(context, recorded, modifies_cluster=modifies_cluster)
+
+    def _with_stated_cluster(
+        self, context: click.Context, recorded: Versions | None, *, modifies_cluster: bool
+    ) -> ClusterSource:
+        """Return this source with the values from ovnswap.toml, if it is a lab that no input files describe."""
+        if self.backend is None or self.is_cluster or self.files:
+            return self
+        if (file := apply_stated_cluster(context, self.backend, recorded)) is None:
+            return self
+        files = (file,) if file and modifies_cluster else ()
+        options = replace(ClusterOptions.from_params(context.params), froms=files)
+        return replace(self, options=options, files=files, releases=TODAY, is_stated=True, stated_file=file)
 
     def _selection_arguments(self, specified: set[str]) -> same_cluster.ClusterArguments:
         """Return the arguments that select the same cluster in the commands that messages suggest.
@@ -209,6 +232,11 @@ class ClusterSource:
     def spec(self) -> ClusterSpec:
         """Return the specification of the requested lab."""
         options = self.options
+        if self.stated_file:
+            from harness.addons.pasted.cluster_spec import spec_from_files  # The parsers load slowly.
+
+            spec = spec_from_files((self.stated_file,), options).spec
+            return replace(spec, begin=tuple(dict.fromkeys((*spec.begin, *self.initial_faults()))))
         return ClusterSpec(
             members=options.members,
             spares=options.spares,
@@ -227,12 +255,12 @@ class ClusterSource:
 
     def describe(self) -> str:
         """Return a human-readable description of the source."""
-        names = ", ".join(map(display_name, self.files))
+        names = ", ".join(map(display_name, self.files)) or self.stated_file
         if self.backend is None:
             return names or "pasted output"
         if self.is_cluster:
             return f"kube (real cluster): context {self.options.kube_context or 'not specified'}"
-        if self.files:
+        if names:
             return f"{self.backend} (lab) modeled on the cluster in {names}"
         spec = self.spec()
         kubernetes = ".".join(map(str, spec.versions.kubernetes))

@@ -7,4 +7,6 @@ from click.core import ParameterSource
 
 
 def is_option_set(context: click.Context, parameter: str) -> bool:
-    return context.get_parameter_source(parameter) in (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT)
+    """Return whether the value comes from the command line, the environment or ovnswap.toml."""
+    sources = (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT, ParameterSource.DEFAULT_MAP)
+    return context.get_parameter_source(parameter) in sources

@@ -28,7 +28,9 @@ PASSED_SAMPLE = "passed a sample"
 PASSING_VERDICTS = ("passed", "done", "ok")
 VERDICT_MARKS = {
     **dict.fromkeys(PASSING_VERDICTS, ("good", "✓")),
-    **dict.fromkeys((STOPPED_ON_REQUEST, PASSED_SAMPLE, "interrupted", "partial", "inconclusive"), ("open", "–")),
+    **dict.fromkeys(
+        (STOPPED_ON_REQUEST, PASSED_SAMPLE, "interrupted", "incomplete", "partial", "inconclusive"), ("open", "–")
+    ),
 }
 """The CSS class and symbol for each verdict. Any other verdict is shown as a failure."""
 _LAB_LABELS = {

@@ -187,7 +187,7 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
     os.killpg(child.pid, signal.SIGINT)  # Signal the whole process group, as a terminal does.
     out, err = child.communicate(timeout=120)
     assert child.returncode == 130, err
-    assert "partial: interrupted" in out
+    assert "incomplete: interrupted" in out
     saved_receipt = json.loads((tmp_path / "receipt.json").read_text())
     assert saved_receipt["partial"].startswith("interrupted")
     assert "passed" not in out + saved_receipt["verdict"]

@@ -88,7 +88,7 @@ def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
     labels = {row[0] for row in page.sections[3].tables[0].rows}
     assert labels >= {"exposure", "quorum loss", "unfinished change", "exempt runs"}
     narrow = build_page(troubles=("bridge",))
-    assert narrow.verdict == "partial"
+    assert narrow.verdict == "incomplete"
     assert {row[0] for row in narrow.sections[3].tables[0].rows} - labels == {"incomplete coverage"}
 
 

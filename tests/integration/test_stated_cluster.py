@@ -1,0 +1,282 @@
+"""Tests that the scenarios and every command with a lab use the cluster that ovnswap.toml states."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+from contextlib import closing
+from dataclasses import fields
+from pathlib import Path
+
+import pytest
+
+from harness.addons.gate._config import Statement
+from harness.cluster import Versions
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.errors import ExitCode
+from harness.executors.sim.executor import SimulatedExecutor
+from tests.support.cli import ovnswap
+from tests.support.collect.fake_kubectl import create_fake_kubectl
+from tests.support.lab.session import needs_kubectl
+from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.slow
+
+STATED = '[cluster]\nkube-ovn = "v1.15.24"\nkubernetes = "1.33"\nmembers = 5\n'
+ALL = 'applies-to = "all"\n'
+NODE = "kube-ovn-control-plane3"
+PRODUCTION = ClusterSpec(
+    members=4,
+    spares=1,
+    versions=Versions((1, 31), "v1.14.41", "3.3.9"),
+    nodes=tuple((f"rack{number}", f"10.9.0.{number}") for number in range(1, 6)),
+)
+
+
+@pytest.fixture(scope="module")
+def cluster_file(tmp_path_factory: pytest.TempPathFactory) -> str:
+    with closing(SimulatedExecutor(PRODUCTION)) as cluster:
+        return create_fake_kubectl(cluster, tmp_path_factory.mktemp("kubectl")).collect().stdout
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cluster_file: str):
+    """Return a function that writes ovnswap.toml to the current directory, which also has a cluster file."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    (tmp_path / "cluster.txt").write_text(cluster_file)
+    return (tmp_path / "ovnswap.toml").write_text
+
+
+def succeed(*arguments: str):
+    result = ovnswap(*arguments)
+    assert result.exit_code == ExitCode.OK, result.output
+    return result
+
+
+def plan_lab(node: str, *options: str) -> tuple[str, str, int]:
+    """Return the releases and the number of members of the lab in which a removal is planned."""
+    plan = json.loads(succeed("plan", "remove", node, "--backend", "sim", "-o", "json", *options).stdout)
+    (addresses,) = {tuple(step["addresses"]) for step in plan["steps"] if step["step"] == "ConfirmEnd"}
+    return plan["lab"]["kubeOvn"], plan["lab"]["kubernetes"], len(addresses) + 1
+
+
+def rehearse_lab(*arguments: str) -> tuple[str, str, int]:
+    """Return the releases and the number of members of a single rehearsal of a removal."""
+    run = json.loads(succeed("rehearse", *arguments, "-o", "json").stdout)
+    members = re.search(r"roll pod 1 of (\d)", json.dumps(run))[1]
+    return run["releases"]["kubeOvn"], run["releases"]["kubernetes"], int(members)
+
+
+def inject_fault(node: str, *options: str) -> tuple[str, str, int]:
+    return rehearse_lab("remove", node, "--at", "2:before:delay@nb-leader", *options)
+
+
+@pytest.mark.parametrize("find_lab", [plan_lab, inject_fault])
+@pytest.mark.parametrize(
+    ("config", "node", "options", "expected"),
+    [
+        (ALL + STATED, NODE, (), ("v1.15.24", "1.33", 5)),
+        (ALL + STATED, NODE, ("--members", "4", "--kube-ovn", "v1.16.2"), ("v1.16.2", "1.33", 4)),
+        (ALL, NODE, (), (TODAY.kube_ovn, "1.36", 3)),
+        (f'{ALL}[cluster]\nfile = "cluster.txt"', "rack3", (), ("v1.14.41", "1.31", 4)),
+        (f'{ALL}[cluster]\nfile = "cluster.txt"', NODE, ("--members", "5"), ("v1.14.41", "1.31", 5)),
+        (f'{ALL}[cluster]\nfile = "cluster.txt"\nkubernetes = "1.35"', "rack3", (), ("v1.14.41", "1.35", 4)),
+    ],
+    ids=["stated", "options", "nothing", "file", "file-and-size", "file-and-release"],
+)
+def test_command_uses_stated_cluster(project, find_lab, config: str, node: str, options, expected) -> None:
+    project(config)
+    assert find_lab(node, *options) == expected
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "status --backend sim",
+        "check remove rack3 --backend sim",
+        "check stop rack3 --backend sim",
+        "apply stop rack3 --backend sim",
+        "apply remove rack3 --backend sim",
+    ],
+)
+def test_every_lab_copies_stated_cluster_file(project, command: str) -> None:
+    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    output = succeed(*command.split()).output
+    assert "using ovnswap.toml: a copy of the cluster in cluster.txt" in output
+    assert "rack" in output
+    assert "kube-ovn-control-plane" not in output
+
+
+@needs_kubectl
+def test_practice_lab_copies_stated_cluster_file(project) -> None:
+    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    succeed("lab", "--", "sh", "-c", "kubectl get node -o name >nodes.txt")
+    assert Path("nodes.txt").read_text().split() == [f"node/{name}" for name in PRODUCTION.node_names()]
+
+
+def test_lint_uses_stated_cluster_file(project) -> None:
+    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    commands = "kubectl -n kube-system set env deploy/ovn-central -c ovn-central NODE_IPS=10.9.0.1,10.9.0.2,10.9.0.3"
+    Path("remove.sh").write_text(f"#!/bin/sh\nkubectl label node rack4 kube-ovn/role-\n{commands}\n")
+    assert ovnswap("lint", "remove.sh").stdout == ovnswap("lint", "remove.sh", "cluster.txt").stdout != ""
+
+
+def test_older_project_keeps_its_lab_and_gets_note(project) -> None:
+    without_file = succeed("plan", "remove", NODE, "--backend", "sim", "-o", "json")
+    project(STATED)
+    result = succeed("plan", "remove", NODE, "--backend", "sim", "-o", "json")
+    assert result.stdout == without_file.stdout
+    (note,) = [line for line in result.stderr.splitlines() if "ovnswap.toml" in line]
+    assert "v1.13.15 instead of v1.15.24" in note
+    assert ALL.strip() in note
+    options = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33")
+    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", *options).output
+
+
+@pytest.mark.parametrize(("scope", "code"), [("", ExitCode.OK), (ALL, ExitCode.USAGE)])
+@pytest.mark.parametrize("cluster", ["members = 0", 'file = "absent.txt"', "members = "])
+def test_invalid_file_is_error_only_where_it_applies(project, scope: str, cluster: str, code: ExitCode) -> None:
+    project(f"{scope}[cluster]\n{cluster}\n")
+    assert ovnswap("status", "--backend", "sim").exit_code == code
+
+
+def test_setting_inside_table_is_rejected(project) -> None:
+    project(STATED + ALL)
+    result = ovnswap("status", "--backend", "sim")
+    assert result.exit_code == ExitCode.USAGE
+    assert "above the first table" in result.stderr
+
+
+@pytest.mark.parametrize(("config", "node"), [(STATED, NODE), ('[cluster]\nfile = "cluster.txt"', "rack3")])
+def test_replay_command_gives_same_run_inside_and_outside_project(project, config: str, node: str) -> None:
+    def run(*arguments: str):
+        return json.loads(succeed(*arguments, "-o", "json").stdout)
+
+    outside = run("rehearse", "remove", NODE, "--at", "2:before:delay@nb-leader", "--seed", "4")
+    project(ALL + config)
+    inside = run("rehearse", "remove", node, "--at", "2:before:delay@nb-leader", "--seed", "4")
+    assert inside != outside
+    assert run(*shlex.split(outside["replay"])[1:]) == outside
+    Path("ovnswap.toml").unlink()
+    assert run(*shlex.split(inside["replay"])[1:]) == inside
+
+
+def test_saved_plan_keeps_its_releases_if_statement_changes(project) -> None:
+    project(ALL + STATED)
+    succeed("plan", "remove", NODE, "--backend", "sim", "-f", "plan.json")
+    project(ALL + STATED.replace("v1.15.24", "v1.16.2"))
+    assert rehearse_lab("plan.json", "--no-faults") == ("v1.15.24", "1.33", 5)
+
+
+def test_plan_from_cluster_file_records_releases(project) -> None:
+    succeed("plan", "remove", "rack3", "cluster.txt", "-f", "plan.json")
+    lab = json.loads(Path("plan.json").read_text())["lab"]
+    assert (lab["kubeOvn"], lab["kubernetes"]) == ("v1.14.41", "1.31")
+
+
+KEYS = {
+    "kube_ovn": ('[cluster]\nkube-ovn = "v1.15.24"', "Kube-OVN v1.15.24, OVS"),
+    "kubernetes": ('[cluster]\nkubernetes = "1.33"', "1 spare, Kubernetes 1.33"),
+    "ovs": ('[cluster]\novs = "3.3.5"', "OVS 3.3.5, default timing"),
+    "file": ('[procedures."restart.sh"]\nfile = "cluster.txt"', "--from cluster.txt"),
+    "members": ('[procedures."restart.sh"]\nmembers = 5', "5 members, 1 spare"),
+    "max_stall": ("[cluster]\nmax-stall = 77", "--max-stall 77"),
+    "arguments": ('[procedures."restart.sh"]\narguments = ["a"]', "only the gate uses this procedure's arguments"),
+    "stubs": ('[procedures."restart.sh"]\nstubs = ["amtool"]', "only the gate uses this procedure's stubs"),
+    "new_nodes": ('[procedures."restart.sh"]\nnew-nodes = ["cp4"]', "only the gate uses this procedure's new-nodes"),
+    "down": ('[procedures."restart.sh"]\ndown = "cp3"', "only the gate uses this procedure's down"),
+}
+
+
+@pytest.mark.parametrize("key", [field.name for field in fields(Statement)])
+def test_rehearsal_applies_or_reports_every_key(project, key: str) -> None:
+    table, effect = KEYS[key]
+    Path("restart.sh").write_text("#!/bin/sh\nkubectl -n kube-system rollout restart deploy/kube-ovn-controller\n")
+    outputs = []
+    for config in (ALL, ALL + table):
+        project(config)
+        outputs.append(succeed("rehearse", "restart.sh", "--as-is", "--no-faults", "-o", "json").output)
+    assert [effect in output for output in outputs] == [False, True], outputs[1]
+
+
+SCENARIO = """
+from harness import ClusterSpec, scenario
+from harness.cluster.spec import EXAMPLE_VERSIONS
+
+
+def test_clusters(ovn):
+    for cluster in (
+        scenario.cluster(ovn),
+        scenario.cluster(ovn, members=2, kube_ovn="v1.16.2"),
+        ovn(ClusterSpec(members=1)),
+        ovn(ClusterSpec(members=1, versions=EXAMPLE_VERSIONS)),
+    ):
+        view = cluster.view()
+        name = view.labelled()[0].name[:4]
+        print("lab", view.versions.kube_ovn, view.versions.kubernetes[1], len(view.node_ips), name)
+"""
+
+
+def run_pytest(*arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "pytest", "-q", "-s", "-p", "no:cacheprovider", *arguments]
+    env = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    return subprocess.run(command, env=env | {"PYTHONPATH": str(ROOT)}, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("config", "labs", "line"),
+    [
+        (ALL + STATED, ["v1.15.24 33 5 kube", "v1.16.2 33 2 kube", "v1.15.24 33 1 kube"], "using ovnswap.toml: 5 mem"),
+        (
+            f'{ALL}[cluster]\nfile = "cluster.txt"',
+            ["v1.14.41 31 4 rack", "v1.16.2 31 2 kube", "v1.14.41 31 1 kube"],
+            "using ovnswap.toml: a copy",
+        ),
+        (ALL, ["v1.16.2 36 3 kube", "v1.16.2 36 2 kube", "v1.16.2 36 1 kube"], "using ovnswap.toml: no Kube-OVN"),
+        (STATED, ["v1.13.15 20 3 kube", "v1.16.2 36 2 kube", "v1.13.15 20 1 kube"], "instead of v1.15.24"),
+    ],
+    ids=["stated", "file", "nothing", "older-project"],
+)
+def test_scenario_uses_stated_cluster(project, config: str, labs: list[str], line: str) -> None:
+    project(config)
+    Path("test_labs.py").write_text(SCENARIO)
+    result = run_pytest("test_labs.py")
+    assert result.returncode == 0, result.stdout
+    assert re.findall(r"(?m)^lab (.*)", result.stdout) == [*labs, "v1.13.15 20 1 kube"]
+    assert line in result.stdout
+
+
+def test_scenario_fails_with_error_of_invalid_file(project) -> None:
+    project(f"{ALL}[cluster]\nmembers = 0\n")
+    Path("test_labs.py").write_text(SCENARIO)
+    result = run_pytest("test_labs.py")
+    assert result.returncode == 1
+    assert "invalid value for members" in result.stdout
+    assert "Traceback" not in result.stdout + result.stderr
+
+
+def test_scenarios_from_init_pass_on_copy_of_cluster(project) -> None:
+    succeed("init")
+    config = Path("ovnswap.toml").read_text()
+    project(config.replace('# file = "cluster.txt"', 'file = "cluster.txt"'))
+    result = run_pytest("scenarios")
+    assert result.returncode == 0, result.stdout
+    assert "tested: Kube-OVN v1.14.41; Kubernetes 1.31" in result.stdout
+
+
+@pytest.mark.parametrize("options", [("--runs", "2"), ("--faults", "second-operator", "--runs", "2")])
+def test_short_rehearsal_is_incomplete_everywhere(project, options: tuple[str, ...]) -> None:
+    succeed("plan", "remove", NODE, "--backend", "sim", "-f", "plan.json")
+    result = succeed("rehearse", "plan.json", *options, "--jobs", "1", "--report", "report")
+    receipt = json.loads(Path("report/receipt.json").read_text())
+    assert (receipt["outcome"], receipt["verdict"]) == ("incomplete", "passed")
+    checked = ovnswap("rehearse", "plan.json", "--check", "report/receipt.json")
+    for text in (result.stdout, checked.stdout, Path("report/report.txt").read_text()):
+        assert "incomplete" in text
+        assert "partial" not in text
+    assert re.search(r"<header.*?incomplete.*?</header>", Path("report/report.html").read_text(), re.DOTALL)
