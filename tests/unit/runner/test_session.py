@@ -10,7 +10,15 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import BackupRestores, ElectionTimers, Executor, LabExecutor, LogCompaction, NodeCommands
+from harness.executor import (
+    AllContainers,
+    BackupRestores,
+    ElectionTimers,
+    Executor,
+    LabExecutor,
+    LogCompaction,
+    NodeCommands,
+)
 from harness.executors import create
 from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
@@ -42,6 +50,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         "delete_ports",
         *methods(ElectionTimers),
         *methods(LogCompaction),
+        *methods(AllContainers),
         "reconnect_agents",
     } - HARMLESS
     intercepted: list[str] = []
