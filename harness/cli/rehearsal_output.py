@@ -210,9 +210,15 @@ class _TerminalListener(ProgressListener):
 
 
 def check_nodes(saved_plan: Plan, case: Case) -> None:
-    """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab of ``case``."""
+    """Raise :class:`PlanStale` if a target node of the saved plan is not in the lab of ``case``.
+
+    Other differences only cause a note, because a replay command can start from another state than the plan did.
+    """
     with closing(open_lab(case)) as lab:
         check_targets(saved_plan, lab.view())
+        is_same_plan = build_plan(case.wanted, lab.view(), lab.files).digest == saved_plan.digest
+    if not is_same_plan:
+        print_message("note: the saved plan does not match this lab, so this run uses a new plan for the same change")
 
 
 # -- Report files --

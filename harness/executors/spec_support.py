@@ -36,8 +36,9 @@ def check_references(spec: ClusterSpec) -> None:
     names = spec.node_names()
     if len(names) < spec.members + spec.spares:
         raise BadInput(f"ClusterSpec.nodes has only {len(names)} entries", todo="list every member and every spare")
-    if spec.leaders and len(spec.leaders) != len(DATABASES):
-        raise BadInput(f"invalid ClusterSpec.leaders: {spec.leaders!r}", todo="name the leaders of nb and sb")
+    if spec.leaders and (len(spec.leaders) != len(DATABASES) or not isinstance(spec.leaders, tuple | list)):
+        todo = "pass a tuple of two node names, for the leaders of nb and sb"
+        raise BadInput(f"invalid ClusterSpec.leaders: {spec.leaders!r}", todo=todo)
     references = {
         "leaders": (spec.leaders, names[: spec.members]),
         "down": (spec.down, names),

@@ -89,7 +89,7 @@ class Receipt:
         must also have selected all fault types that its release had.
         """
         if self.verdict != "passed":
-            return "the rehearsal did not pass"
+            return "the rehearsal did not pass" if self.verdict == "failed" else "the rehearsal is incomplete"
         if COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(min_coverage):
             return f"the rehearsal did not cover {COVERAGE_DESCRIPTIONS[min_coverage]} ({self.incomplete_reason})"
         if every_fault and not set(self.required_faults) <= set(self.faults):

@@ -106,7 +106,8 @@ def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -
         yield "cluster", clean(f"a copy of the cluster in {', '.join(map(display_name, files))}")
         yield "collected", _UNKNOWN if origin.collected_at is None else _format_date(origin.collected_at)
     else:
-        yield "cluster", "an example cluster (pass a cluster file to rehearse on a copy of your cluster)"
+        cluster = "an example cluster with the settings in ovnswap.toml" if origin.is_stated else "an example cluster"
+        yield "cluster", f"{cluster} (pass a cluster file to rehearse on a copy of your cluster)"
     yield "rehearsed", _format_date(datetime.now(UTC))
     yield "plan digest", rehearsal.digest
     # A lab invents the IDs that its input lacks. They must not be presented as those of the real cluster.

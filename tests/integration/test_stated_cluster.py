@@ -135,7 +135,8 @@ def test_older_project_keeps_its_lab_and_gets_note(project) -> None:
     assert "v1.13.15 instead of v1.15.24" in note
     assert ALL.strip() in note
     options = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33")
-    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", *options).output
+    assert "3 members instead of 5" in succeed("status", "--backend", "sim", *options).stderr
+    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", *options, "--members", "5").output
 
 
 @pytest.mark.parametrize(("scope", "code"), [("", ExitCode.OK), (ALL, ExitCode.USAGE)])
@@ -171,6 +172,33 @@ def test_saved_plan_keeps_its_releases_if_statement_changes(project) -> None:
     succeed("plan", "remove", NODE, "--backend", "sim", "-f", "plan.json")
     project(ALL + STATED.replace("v1.15.24", "v1.16.2"))
     assert rehearse_lab("plan.json", "--no-faults") == ("v1.15.24", "1.33", 5)
+
+
+@pytest.mark.parametrize(("planned", "stated"), [(5, ""), (5, ALL + "[cluster]\nmembers = 4"), (3, ALL + STATED)])
+def test_saved_plan_keeps_its_size(project, planned: int, stated: str) -> None:
+    succeed("plan", "remove", NODE, "--backend", "sim", "--members", str(planned), "-f", "plan.json")
+    project(stated)
+    assert rehearse_lab("plan.json", "--no-faults")[2] == planned
+    succeed("rehearse", "plan.json", "--runs", "2", "--jobs", "1")
+
+
+def test_single_run_reports_lab_that_needs_another_plan(project) -> None:
+    succeed("plan", "remove", NODE, "--backend", "sim", "--members", "5", "-f", "plan.json")
+    note = "does not match this lab"
+    assert note in succeed("rehearse", "plan.json", "--no-faults", "--members", "3").stderr
+    assert note not in succeed("rehearse", "plan.json", "--no-faults").stderr
+
+
+@pytest.mark.parametrize("setting", ['applies_to="all"', "appliesTo = 'all'", 'scope = "all"'])
+def test_misspelled_setting_is_rejected(project, setting: str) -> None:
+    project(f"{setting}\n{STATED}")
+    assert ovnswap("status", "--backend", "sim").exit_code == ExitCode.USAGE
+
+
+def test_older_project_gets_note_about_size(project) -> None:
+    project("[cluster]\nmembers = 5")
+    assert "3 members instead of 5" in succeed("status", "--backend", "sim").stderr
+    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", "--members", "4").output
 
 
 def test_plan_from_cluster_file_records_releases(project) -> None:

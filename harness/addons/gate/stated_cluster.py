@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -15,6 +16,9 @@ from harness.cluster.version_overrides import override_versions
 from harness.errors import BadInput, OvnswapError
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
+
+_SCOPE_SETTING = re.compile(rb"(?im)appl\w*[-_ ]?to\b|=\s*.all.\s*$")
+"""The setting ``applies-to = "all"`` in an invalid file, even if the setting itself is misspelled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,14 +75,18 @@ class StatedCluster:
             parts.append("no Kube-OVN release is stated, so the default is the newest examined one")
         return clean(f"using {self.name}: {', '.join(parts) or 'options override the stated cluster'}")
 
-    def describe_mismatch(self, tested: Versions, *, kube_ovn: bool = True, kubernetes: bool = True) -> str:
-        """Return a note if ``tested`` is not the stated release, or else "". The flags select what is compared."""
+    def describe_mismatch(
+        self, tested: Versions, members: int | None = None, *, kube_ovn: bool = True, kubernetes: bool = True
+    ) -> str:
+        """Return a note if the lab is not the stated cluster, or else "". The flags select the releases to compare."""
         stated, has_file = self.statement, self.statement.file is not None
         try:
             versions = self.read_spec().versions
         except OvnswapError:  # Only the gate uses this cluster file, and it reports the error.
             return ""
         differences = []
+        if members is not None and stated.members not in (None, members):
+            differences.append(f"{count_noun(members, 'member')} instead of {stated.members}")
         if kube_ovn and (stated.kube_ovn or has_file) and tested.kube_ovn != versions.kube_ovn:
             differences.append(f"Kube-OVN {tested.kube_ovn} instead of {versions.kube_ovn}")
         if kubernetes and (stated.kubernetes or has_file) and tested.kubernetes != versions.kubernetes:
@@ -98,7 +106,7 @@ def load_stated_cluster(path: Path, procedure: str = "") -> StatedCluster | None
         config = load_config(path)
     except BadInput:
         with suppress(OSError), path.open("rb") as file:
-            if SCOPE_KEY.encode() in file.read(MAX_CONFIG_BYTES).replace(b"\0", b""):
+            if _SCOPE_SETTING.search(file.read(MAX_CONFIG_BYTES).replace(b"\0", b"")):
                 raise
         return None
     return StatedCluster(config.locate(path.name), config.applies_to_all, _combine_tables(config, procedure))

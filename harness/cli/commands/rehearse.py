@@ -29,6 +29,7 @@ from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
 from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
+from harness.cli.inputs.plan_size import with_plan_size
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options._sources import is_option_set
@@ -270,12 +271,8 @@ def saved(
 def _report_receipt(loaded: receipt.Receipt, min_coverage: str | None) -> ExitCode:
     """Implement ``--check``: print whether a saved rehearsal result is sufficient, and return the exit code."""
     if reason := loaded.insufficiency_reason(min_coverage or receipt.ALL, every_fault=min_coverage is not None):
-        write(
-            f"rejected: {receipt.describe_coverage(loaded)}"
-            if loaded.verdict == "passed"
-            else receipt.summarize(loaded),
-            None,
-        )
+        result = "failed" if loaded.verdict == "failed" else "rejected"
+        write(f"{result}: {receipt.describe_coverage(loaded)}", None)
         print_message(f"ovnswap: the receipt is not sufficient: {reason} -> {rehearsal_advice(loaded)}")
         return ExitCode.FAILED
     write(receipt.summarize(loaded), None)
@@ -379,7 +376,7 @@ def _rehearse(
                 from harness.cli import _kind_rehearsal
             request = replace(request, case=replace(case, hits=planned_faults))
             context.exit(_kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
-        context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions)))
+        context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions, source.is_stated)))
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
         raise
@@ -418,6 +415,8 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
     """
     recorded = plan.lab if plan is not None else None
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded))
+    if plan is not None:
+        source = with_plan_size(context, source, plan)
     if source.is_stated:
         return source
     is_replay = options.is_one_run and bool(options.hits or options.tape_text or source.options.seed is not None)

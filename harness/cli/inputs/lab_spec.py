@@ -9,7 +9,7 @@ from click.core import ParameterSource
 
 from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.stated_cluster import report_other_releases
+from harness.cli.inputs.stated_cluster import report_other_cluster
 from harness.cli.output import print_message
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
@@ -35,7 +35,7 @@ def build_lab_from_source(
     """Implement :func:`build_lab_spec`, and also return the assumptions and the collection time of the input files."""
     if not source.files:
         spec = source.spec()
-        report_other_releases(spec.versions)
+        report_other_cluster(spec)
         return cluster_spec.LabFromFiles(spec, ())
     for name in ("members", "spares"):
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:

@@ -16,7 +16,7 @@ from harness import executors
 from harness.addons.pasted.collect import script
 from harness.cli.inputs import kubeconfig as cluster
 from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
-from harness.cli.inputs.stated_cluster import report_other_releases
+from harness.cli.inputs.stated_cluster import report_other_cluster
 from harness.cli.interrupts import protect_cleanup
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
@@ -37,7 +37,7 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
     """
     assert source.backend is not None, "a lab always has a backend"
     spec = spec or source.spec()
-    report_other_releases(spec.versions)
+    report_other_cluster(spec)
     with block_signals():
         executors.import_backend(source.backend)
     try:

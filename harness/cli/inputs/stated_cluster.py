@@ -15,6 +15,7 @@ from click.core import ParameterSource
 from harness.cli.options._sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import Versions
+from harness.cluster.spec import ClusterSpec
 from harness.util.project_file import find_config
 
 if TYPE_CHECKING:
@@ -42,7 +43,8 @@ def apply_stated_cluster(context: click.Context, backend: str, recorded: Version
         context.meta[_UNUSED_STATEMENT] = stated
         return None
     if _is_replay(context):
-        print_message(f"note: {stated.name} is not used, because this run names its releases, as a replay command does")
+        cause = "this run has both --kube-ovn and --kubernetes, like a replay command"
+        print_message(f"note: {stated.name} is not used ({cause}) -> for the stated size, omit one of these options")
         return None
     values = _select_values(context, stated, backend, recorded)
     print_message(stated.describe_use(values) + ("; the releases are those of the saved plan" if recorded else ""))
@@ -92,11 +94,12 @@ def _report_gate_settings(stated: StatedCluster) -> None:
         print_message(f"note: only the gate uses this procedure's {names}; pass the equivalent options here")
 
 
-def report_other_releases(tested: Versions) -> None:
-    """Print a note, once, if the lab has other default releases than a statement that applies only to the gate."""
+def report_other_cluster(tested: ClusterSpec) -> None:
+    """Print a note, once, if the lab's defaults differ from a statement that applies only to the gate."""
     context = click.get_current_context(silent=True)
     if context is None or (stated := context.meta.pop(_UNUSED_STATEMENT, None)) is None:
         return
     is_default = {name: not is_option_set(context, name) for name in ("kube_ovn", "kubernetes")}
-    if note := stated.describe_mismatch(tested, **is_default):
+    members = None if is_option_set(context, "members") else tested.members
+    if note := stated.describe_mismatch(tested.versions, members, **is_default):
         print_message(note)

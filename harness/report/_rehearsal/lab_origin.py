@@ -13,10 +13,12 @@ class LabOrigin:
     Attributes:
         collected_at: The time at which the newest cluster file was collected, or None if no file records it.
         assumptions: One sentence for each value that was assumed because the files lack it.
+        is_stated: Whether ovnswap.toml supplied the lab's defaults.
     """
 
     collected_at: datetime | None = None
     assumptions: tuple[str, ...] = ()
+    is_stated: bool = False
 
 
 UNKNOWN_ORIGIN = LabOrigin()

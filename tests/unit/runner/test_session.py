@@ -68,7 +68,10 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
                 if parameter.default is parameter.empty
             )
         )
-    assert changes == {*intercepted} == {*MUTATING_METHODS}
+    assert changes == {*MUTATING_METHODS}
+    # Faults and properties treat both ways to set a variable alike.
+    expected = ["set_env" if name in methods(AllContainers) else name for name in changes]
+    assert intercepted == expected
 
 
 def test_session_rejects_unknown_mutation() -> None:
