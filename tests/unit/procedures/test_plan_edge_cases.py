@@ -13,7 +13,9 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
+from harness.procedures._advice.candidates import CandidatePlans
 from harness.procedures._advice.remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures._advice.search import RemedySearch
 from harness.procedures._recovery.questions import ask_for_authoritative_copy
 from harness.procedures._recovery.sources import report_unknown_terms
 from harness.procedures.advice_tags import Advice, UnresponsivePod
@@ -260,9 +262,10 @@ def test_advice_blames_external_rollout_only_if_no_run_is_recorded(has_run):
 
 
 def test_advice_search_tries_all_plan_options_and_keeps_advice_to_start_dead_node(monkeypatch):
-    finder = RemedyFinder(healthy(3).compact().kill(C).view(), no_files)
+    view = healthy(3).compact().kill(C).view()
+    finder, plans = RemedyFinder(view, no_files), CandidatePlans(view, no_files)
     check = Check("ALIVE", REFUSED, "", hosts=(AT[C],))
-    assert len({(item.accept_stall, item.mend) for item in finder._list_candidates(check, set())}) == 4
+    assert len({(item.accept_stall, item.mend) for item in plans.list_requests(check, set())}) == 4
     with_advice = replace(check, todo=tag(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE))
-    monkeypatch.setattr(finder, "_find_allowed_plan", lambda *_: Remedy.from_check(with_advice))
+    monkeypatch.setattr(RemedySearch, "_search_plans", lambda *_: Remedy.from_check(with_advice))
     assert finder.add_remedy(check) == with_advice

@@ -1,0 +1,126 @@
+"""List the plans that may fix a failed check, and build each of them at most once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+
+from harness.cluster import DATABASES, ClusterView, Node, health, placement
+from harness.cluster.database_copy import candidate_nodes
+from harness.cluster.preflight import Check
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.errors import OvnswapError
+from harness.procedures.diagnosis import node_lists
+from harness.procedures.plan import Plan
+from harness.procedures.request import FileInspector, PlanRequest, build_plan
+
+OPTION_VARIANTS = ((False, False), (False, True), (True, False), (True, True))
+"""The values of (``accept_stall``, ``mend``) with which a candidate plan is tried, in order."""
+SPARE = Node("spare", "192.0.2.1")
+"""A placeholder for a node that the operator must choose or provision. It uses an RFC 5737 documentation address."""
+
+
+def find_spare_nodes(view: ClusterView) -> list[Node]:
+    """Return the nodes that could become members. If any of them are control plane nodes, return only those."""
+    used = {*view.node_ips, *health.all_member_hosts(view), *(node.address for node in view.labelled())}
+    free = [
+        node
+        for node in view.nodes
+        if node.ready and node.address not in used and not placement.scheduling_obstacle(view, node)
+    ]
+    free = [node for node in free if view.central_pod(node.name) is None]
+    return [node for node in free if "node-role.kubernetes.io/control-plane" in node.labels] or free
+
+
+def find_affected_nodes(view: ClusterView, check: Check) -> list[Node]:
+    """Return the nodes that ``check`` names, or by default all members and all listed or labeled nodes."""
+    labelled = (node.address for node in view.labelled())
+    hosts = check.hosts or (*view.node_ips, *sorted(health.all_member_hosts(view)), *labelled)
+    return [node for host in dict.fromkeys(hosts) if (node := view.node_at(host)) is not None]
+
+
+class CandidatePlans:
+    """The plans that can be built for one cluster view.
+
+    Unless the cluster has exactly one spare node, ``view`` also contains the placeholder :data:`SPARE`. A replacement
+    can then be planned before the operator has chosen a node.
+    """
+
+    def __init__(self, view: ClusterView, read_files: FileInspector) -> None:
+        free = find_spare_nodes(view)
+        self._spare = free[0].name if len(free) == 1 else SPARE.name
+        member_labels = next((node.labels for node in view.labelled()), {})
+        new = replace(SPARE, labels={key: value for key, value in member_labels.items() if key != view.label[0]})
+        self.view = view if len(free) == 1 else replace(view, nodes=(*view.nodes, new))
+        self.read_files: FileInspector = lambda name: read_files(name) if name != SPARE.name else None
+        self._plans: dict[PlanRequest, Plan | OvnswapError] = {}
+
+    def build(self, request: PlanRequest) -> Plan | OvnswapError:
+        """Return the plan for ``request``, or the error that prevented planning it."""
+        if request not in self._plans:
+            try:
+                self._plans[request] = build_plan(request, self.view, self.read_files)
+            except OvnswapError as error:
+                self._plans[request] = error
+        return self._plans[request]
+
+    def is_allowed(self, request: PlanRequest) -> bool:
+        """Return whether the plan for ``request`` can be built and passes its preflight checks."""
+        result = self.build(request)
+        return isinstance(result, Plan) and not result.refusals
+
+    def list_requests(self, check: Check, tried: AbstractSet[PlanRequest]) -> Iterator[PlanRequest]:
+        """Yield the requests that may fix ``check``, least disruptive first.
+
+        Only members whose node is down or deleted are replaced or removed. If a repair is already in ``tried``, it may
+        have been refused because two unhealthy members block each other. It is then offered again with
+        ``--reconcile``, which allows that.
+        """
+        view = self.view
+        hosts = check.hosts or tuple(sorted({*view.node_ips, *health.all_member_hosts(view)}))
+        up = [node for host in hosts if (node := view.node_at(host)) is not None and node.ready]
+        gone = [host for host in sorted({*view.node_ips, *health.all_member_hosts(view)}) if view.node_at(host) is None]
+        if view.node_ips and {*view.node_ips} <= {*gone} and all(view.leader(db) is None for db in DATABASES):
+            # Only a recovery can replace every address, and searching for the order of any other plan takes minutes.
+            up, hosts = [], ()
+        for node in up:
+            yield from self._list_rejoin_candidates(node, tried, "readdress" if gone else "add")
+        running = {node.address for node in up}
+        for host in hosts:
+            if host not in running and (host in gone or view.node_at(host) is not None):
+                yield from self._list_removal_candidates(view.name_at(host))
+        yield from self._list_recovery_candidates(gone)
+
+    def _list_rejoin_candidates(
+        self, node: Node, tried: AbstractSet[PlanRequest], join_verb: str
+    ) -> Iterator[PlanRequest]:
+        """Yield the requests that make the running ``node`` a healthy member."""
+        repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, node.name)
+        for stall in (False, True):
+            yield replace(repair, accept_stall=stall, mend=repair in tried)
+        if node.address not in health.all_member_hosts(self.view):
+            for stall, reconcile in OPTION_VARIANTS:
+                yield PlanRequest(ProcedureName.GUARDED, join_verb, node.name, accept_stall=stall, mend=reconcile)
+        elif node_lists.is_blocked_by_pause(self.view, node):
+            # Unlike a plain resume, this plan checks the member before each restart.
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, node.name)
+
+    def _list_removal_candidates(self, name: str) -> Iterator[PlanRequest]:
+        """Yield the requests that replace or remove the member ``name``, whose node is down or deleted."""
+        for stall, reconcile in OPTION_VARIANTS:
+            yield PlanRequest(
+                ProcedureName.GUARDED, PlanVerb.REPLACE, name, self._spare, accept_stall=stall, mend=reconcile
+            )
+        for stall, reconcile in OPTION_VARIANTS:
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, mend=reconcile)
+        for node in self.view.labelled():  # An incomplete change may have prepared a node that has not joined yet.
+            if node.ready and node.address in set(self.view.node_ips) - health.all_member_hosts(self.view):
+                yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REPLACE, name, node.name, mend=True)
+
+    def _list_recovery_candidates(self, gone: list[str]) -> Iterator[PlanRequest]:
+        """Yield the recoveries if a database has no leader. ``gone`` lists the addresses that no node has."""
+        if any(self.view.leader(database) is None for database in DATABASES):
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, "")
+            down = [node.name for node in candidate_nodes(self.view) if not node.ready]
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, "", gone=(*down, *gone))
