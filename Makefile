@@ -45,7 +45,7 @@ nightly: venv ## run everything, with a random seed (SEED=N repeats a run)
 nightly-%: venv ## run one part of nightly, such as sim, ovsdb or kind (tests/README.md lists all)
 	@ci/check.sh nightly $*
 
-lint: venv ## run ruff, the complexity limit, mypy and import-linter
+lint: venv ## run ruff, the complexity limit, the check of import names, mypy and import-linter
 	@ci/check.sh lint
 
 regenerate: venv ## rewrite the generated pages, transcripts and tables, and name the outdated slow records

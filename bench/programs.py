@@ -61,7 +61,7 @@ ssh $OLD rm -rf /etc/origin/ovn
 
 def run() -> str:
     """Run the script once, and return the CPU milliseconds of this process and of its children."""
-    from harness.addons.runbooks.execution import script_run as scripts
+    from harness.addons.runbooks.execution import script_run
     from harness.cluster.spec import ClusterSpec
 
     ctypes.CDLL(None).prctl(SUBREAPER, 1, 0, 0, 0)
@@ -69,7 +69,7 @@ def run() -> str:
         path = Path(folder, "swap.sh")
         path.write_text(SCRIPT, encoding="utf-8")
         before = os.times()
-        result = scripts.run_script(path, ClusterSpec(spares=1))
+        result = script_run.run_script(path, ClusterSpec(spares=1))
     if result.code or result.failures:
         sys.exit(f"the script failed with exit code {result.code}: {result.failures}")
     with suppress(ChildProcessError):

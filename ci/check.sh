@@ -81,6 +81,7 @@ lint() {
   stage "ruff check" python -m ruff check .
   stage "ruff format" python -m ruff format --check .
   stage "complexity" python -m ci.complexity
+  stage "import names" python -m ci.import_names
   stage "mypy" python -m mypy
   stage "import-linter" python -c 'from importlinter.cli import lint_imports_command as main; main()' --no-logo --no-cache
 }

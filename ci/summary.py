@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from ci.sampling import FILE, Counts, describe
-from ci.searches import summary as searches
+from ci.searches import summary
 from harness.report.pytest_summary import BackendCount, merge_counts, summary_line
 
 
@@ -28,8 +28,8 @@ def sum_counts(runs: list[Counts]) -> dict[str, tuple[int, int]]:
 
 
 def main(reports: Path) -> None:
-    totals = [searches.Total(**total) for run in read(reports, searches.FILE) for total in run]
-    for line in searches.describe(totals):
+    totals = [summary.Total(**total) for run in read(reports, summary.FILE) for total in run]
+    for line in summary.describe(totals):
         print(line)
     runs = read(reports, "ran-on.json")
     print(summary_line(merge_counts({name: BackendCount(**count) for name, count in run.items()} for run in runs)))

@@ -34,8 +34,7 @@ from fake_kube.objects import (
 )
 from fake_kube.profile import KubernetesProfile
 from fake_kube.runtime import Choices, Clock, Timer
-from fake_kube.store import Store
-from fake_kube.store import WatchEvent as StoreEvent
+from fake_kube.store import Store, WatchEvent
 from fake_kube.timers import Timers, choose_delay
 
 
@@ -198,7 +197,7 @@ class Api:
         workload = self.deployments.get(pod.controller) or self.daemonsets.get(pod.controller)
         return workload is not None and not selectors.selector_matches(workload.item["spec"]["selector"], item)
 
-    def _on_pod_stored(self, stored: StoreEvent) -> None:
+    def _on_pod_stored(self, stored: WatchEvent) -> None:
         item, before, name = stored.item, stored.before, self.object_key(stored.item)
         if before is None:
             pod = self.pods[name] = self._read_pod(item, name)
@@ -284,7 +283,7 @@ class Api:
 
     # -- nodes --------------------------------------------------------------------------------------------------
 
-    def _on_stored(self, stored: StoreEvent) -> None:
+    def _on_stored(self, stored: WatchEvent) -> None:
         kind = stored.item["kind"]
         if kind == "Pod":
             self._on_pod_stored(stored)
@@ -300,7 +299,7 @@ class Api:
                 for watcher in self.watchers:
                     watcher.workload_changed(self.deployments[removed.deployment], ChangeType.UPDATED)
 
-    def _on_node_stored(self, stored: StoreEvent) -> None:
+    def _on_node_stored(self, stored: WatchEvent) -> None:
         item, before = stored.item, stored.before
         name: str = item["metadata"]["name"]
         # Ignore a Node that a client created, because it has no simulated machine.
@@ -350,7 +349,7 @@ class Api:
             raise api_errors.not_allowed(f"using the name {meta['name']} for both a Deployment and a DaemonSet")
         return {**meta, "generation": 1}
 
-    def _on_workload_stored(self, stored: StoreEvent, workloads: dict[str, W], reader: type[W]) -> None:
+    def _on_workload_stored(self, stored: WatchEvent, workloads: dict[str, W], reader: type[W]) -> None:
         item, before, name = stored.item, stored.before, self.object_key(stored.item)
         change = ChangeType.UPDATED
         if before is None:

@@ -3,10 +3,10 @@
 import sys
 from functools import partial
 
-from _ovnswap_pytest import plugin as _plugin
+from _ovnswap_pytest import plugin
 from _ovnswap_pytest.plugin import *  # noqa: F403
 from harness.compat import released
 
 # pytest identifies a plugin by its module object. With two objects, it would register each option twice.
-vars(_plugin)["__getattr__"] = partial(released, __name__)
-sys.modules[__name__] = _plugin
+vars(plugin)["__getattr__"] = partial(released, __name__)
+sys.modules[__name__] = plugin

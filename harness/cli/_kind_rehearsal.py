@@ -34,7 +34,7 @@ from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.report import json_data
-from harness.report._rehearsal import comparison as formatting
+from harness.report._rehearsal import comparison as comparison_report
 from harness.report.wording import format_count
 from harness.runner.recorder import RunRecorder
 
@@ -51,9 +51,9 @@ UNSUPPORTED_INITIAL_FAULTS = ("node-deleted", "new-address", "retried-write", OL
 """The initial faults that only work with the simulated Kubernetes."""
 
 EXIT_CODES = {
-    formatting.PASSED: ExitCode.OK,
-    formatting.FAILED: ExitCode.FAILED,
-    formatting.INCONCLUSIVE: ExitCode.INCONCLUSIVE,
+    comparison_report.PASSED: ExitCode.OK,
+    comparison_report.FAILED: ExitCode.FAILED,
+    comparison_report.INCONCLUSIVE: ExitCode.INCONCLUSIVE,
 }
 
 USE_OTHER_BACKEND = "use --backend sim or ovsdb"
@@ -200,7 +200,7 @@ def _announce(predictions: Sequence[Prediction]) -> None:
         "plus the time to download or build images"
     )
     for number, prediction in enumerate(predictions, 1):
-        print_message(f"  {number}. {formatting.describe_case(prediction.summary.case)}")
+        print_message(f"  {number}. {comparison_report.describe_case(prediction.summary.case)}")
 
 
 def _is_release_requested(options: RehearseOptions) -> bool:
@@ -235,7 +235,9 @@ class _Progress(runs.ComparisonListener):
         self.versions: Versions | None = None
 
     def start_case(self, number: int, case: Case) -> None:
-        print_message(f"case {number} of {self._total}: {formatting.describe_case(case)}; installing ovn-central")
+        print_message(
+            f"case {number} of {self._total}: {comparison_report.describe_case(case)}; installing ovn-central"
+        )
 
     def use_lab(self, names: Mapping[str, str], view: ClusterView) -> None:
         self.node_names.update(names)
@@ -270,10 +272,12 @@ def _run_cases(
     try:
         for comparison in runs.compare_cases(predictions, lambda: executors.create(BACKEND, spec), progress):
             comparisons.append(comparison)
-            print_message(f"case {len(comparisons)} of {len(predictions)}: {formatting.describe_result(comparison)}")
+            print_message(
+                f"case {len(comparisons)} of {len(predictions)}: {comparison_report.describe_result(comparison)}"
+            )
     except KeyboardInterrupt:
         is_interrupted = True
-    report = formatting.ComparisonReport(
+    report = comparison_report.ComparisonReport(
         BACKEND,
         f"{chosen}{progress.releases}",
         progress.node_names,
@@ -283,7 +287,9 @@ def _run_cases(
         versions=progress.versions,
     )
     if options.form == "json":
-        write_with_fallback(json_data.dump(formatting.comparison_data(report)), options.path)
+        write_with_fallback(json_data.dump(comparison_report.comparison_data(report)), options.path)
     else:
-        write_with_fallback("\n".join(formatting.comparison_lines(report, details=options.details)), options.path)
+        write_with_fallback(
+            "\n".join(comparison_report.comparison_lines(report, details=options.details)), options.path
+        )
     return ExitCode.INTERRUPTED if is_interrupted else EXIT_CODES[report.verdict]

@@ -21,7 +21,7 @@ from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
 from harness.rehearsal.durations import estimate_durations
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report.page import render
 from harness.report.plan_text import plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter, Reporter
@@ -112,7 +112,7 @@ def create_reporter(plan: Plan, control: RunControl, view: ClusterView, log: Pat
 def report_outcome(context: click.Context, outcome: RunOutcome, options: RunOptions) -> None:
     """Print a run's outcome and write the HTML report if requested. If the run failed, raise its error or exit."""
     text = (
-        data.dump(outcome_data(outcome))
+        json_data.dump(outcome_data(outcome))
         if options.form == "json"
         else add_cluster_arguments("\n".join(outcome_lines(outcome)))
     )

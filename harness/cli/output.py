@@ -72,10 +72,10 @@ def show(lines: Sequence[str], path: Path | None) -> None:
     # Make a cheap version of rich's terminal check first, to avoid importing rich for pipes and files.
     may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)
     if path is None and may_be_terminal and (console := data_console()).is_terminal:
-        from harness.report import terminal as tables
+        from harness.report import terminal
 
         with _handle_stdout_errors():
-            console.print(tables.colorize(lines), crop=False)
+            console.print(terminal.colorize(lines), crop=False)
     else:
         write("\n".join(lines), path)
 

@@ -25,9 +25,7 @@ from harness.cluster.recording import MarkKind, Recording
 from harness.errors import BadInput, ExitCode
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
-from harness.rehearsal import campaign as rehearse
-from harness.rehearsal import dask_workers as dask_cluster
-from harness.rehearsal import receipt, single_run
+from harness.rehearsal import campaign, dask_workers, receipt, single_run
 from harness.rehearsal.campaign import (
     MAX_TRACED_FAILURES,
     ProgressCallback,
@@ -39,7 +37,7 @@ from harness.rehearsal.campaign import (
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report._rehearsal.brief import format_first_failure
 from harness.report._rehearsal.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_live import RehearsalLive
@@ -99,10 +97,10 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     if request.backend != "sim" and not (request.runs or request.budget):
         todo = "limit it with --runs N or --time-budget 10m, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
-    digest = rehearse.check_plan(request)
+    digest = campaign.check_plan(request)
     make_directory(options.report, ("report.txt", "report.html", "receipt.json"))
-    watcher = _TerminalListener(request.deadline(rehearse.RUNS_END_FRACTION))
-    cases = rehearse.prepare_cases(request, watcher)
+    watcher = _TerminalListener(request.deadline(campaign.RUNS_END_FRACTION))
+    cases = campaign.prepare_cases(request, watcher)
     print_message(
         f"on: {request.lab_description}; {describe_fault_plans(cases.total, request.pairs, request.schedules)} "
         f"at {cases.injection_point_count} injection "
@@ -111,10 +109,10 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
     fault_free, baseline = single_run.run_recorded(request.case) if options.report is not None else (None, None)
     with stop_on_signals() as stop:
-        with dask_cluster.connect_workers(options.dask) if options.dask else nullcontext() as pool:
+        with dask_workers.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in estimate_lines(replace(request, pool=pool), cases):
                 print_message(line)
-            rehearsal = rehearse.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
+            rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
         stop.set_deadline(request.deadline(CHART_BUDGET_FRACTION))
         coverage = receipt.coverage_extent(len(rehearsal.tally.tried), rehearsal.cells, rehearsal.stopped)
         code = (
@@ -127,7 +125,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
                 "note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7"
             )
         if options.form == "json":
-            write_with_fallback(data.dump(rehearsal_data(rehearsal)), options.path)
+            write_with_fallback(json_data.dump(rehearsal_data(rehearsal)), options.path)
         else:
             text = "\n".join(rehearsal_lines(rehearsal, details=options.details))
             # A short pass already has a fixed width.
@@ -261,7 +259,7 @@ def _write_reports(
         )
         page = rehearsal_page(rehearsal, recordings, steps, baseline, fault_free=fault_free, origin=origin)
         write_atomically(directory / "report.html", render(page))
-        write_atomically(directory / "receipt.json", data.dump(fields) + "\n")
+        write_atomically(directory / "receipt.json", json_data.dump(fields) + "\n")
     except OSError as error:
         raise BadInput(f"cannot write to {directory}: {error.strerror}", todo="choose another directory") from None
     print_message(f"receipt and reports written to {directory}")

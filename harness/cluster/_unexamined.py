@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from harness.cluster import Versions
-from harness.cluster import kube_ovn_releases as releases
+from harness.cluster import Versions, kube_ovn_releases
 from harness.util.phrases import join_names
 
 _DEVELOPMENT_BRANCH = "master"
@@ -29,10 +28,10 @@ def find_unexamined(versions: Iterable[Versions]) -> dict[str, str]:
     kube_ovn: dict[str, str] = {}
     kubernetes: dict[str, str] = {}
     for entry in versions:
-        if entry.kube_ovn not in ("", _DEVELOPMENT_BRANCH) and not releases.is_examined(entry.kube_ovn):
-            kube_ovn[f"Kube-OVN {entry.kube_ovn}"] = f"Kube-OVN {releases.describe_examined(entry.kube_ovn)}"
-        if entry.kubernetes > releases.NEWEST_KUBERNETES:
-            examined = f"{_name_kubernetes(releases.NEWEST_KUBERNETES)} and earlier"
+        if entry.kube_ovn not in ("", _DEVELOPMENT_BRANCH) and not kube_ovn_releases.is_examined(entry.kube_ovn):
+            kube_ovn[f"Kube-OVN {entry.kube_ovn}"] = f"Kube-OVN {kube_ovn_releases.describe_examined(entry.kube_ovn)}"
+        if entry.kubernetes > kube_ovn_releases.NEWEST_KUBERNETES:
+            examined = f"{_name_kubernetes(kube_ovn_releases.NEWEST_KUBERNETES)} and earlier"
             kubernetes[_name_kubernetes(entry.kubernetes)] = examined
     return kube_ovn | kubernetes
 

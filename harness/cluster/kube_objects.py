@@ -9,8 +9,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, saved_fields, workload_settings
-from harness.cluster import gitops as managers
+from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, saved_fields, workload_settings
 from harness.cluster._logs.pod_messages import find_pod_messages
 from harness.cluster._ovs_restart.unused_lists import omit_unused
 from harness.cluster.kube_ovn_releases import release_of_image
@@ -167,7 +166,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
-        managed_by=managers.find_managing_tool(item["metadata"]),
+        managed_by=gitops.find_managing_tool(item["metadata"]),
         sets_version_compatibility=sets_version_compatibility(main),
         placing=_read_placement(spec),
         saved=saved_fields.read(item["metadata"]),

@@ -19,10 +19,10 @@ from harness.cluster import (
     RolloutStatus,
     Versions,
     Workload,
+    gitops,
     kube_objects,
     saved_fields,
 )
-from harness.cluster import gitops as managers
 from harness.cluster._runs.commands import CommandRunner
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
@@ -161,7 +161,7 @@ class ObjectPatcher:
             f"{_generation(before)} to {_generation(item)}): "
             f"{', '.join(sorted(fields))}",
             why="the plan is based on the previous spec",
-            todo=managers.conflict_remediation(item["metadata"])
+            todo=gitops.conflict_remediation(item["metadata"])
             + "; this also rolls out that change unless you revert it first" * (item["spec"].get("paused") is True),
         )
 

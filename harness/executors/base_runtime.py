@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any, Generic, TypeVar
 
-from fake_kube import start_script as script
+from fake_kube import start_script as start_script_model
 from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderCheckerHooks, PeerObservation
 from fake_kube.objects import Pod, container_env
@@ -185,7 +185,7 @@ class BaseContainer(ABC, Generic[M]):
         """
 
     @abstractmethod
-    def _handle_request(self, request: script.Request, answer: ResultCallback) -> None:
+    def _handle_request(self, request: start_script_model.Request, answer: ResultCallback) -> None:
         """Execute a request from the start script, and pass the result to ``answer``, possibly asynchronously."""
 
     @abstractmethod

@@ -21,8 +21,7 @@ from harness.procedures.advice_tags import (
     request_output,
 )
 from harness.procedures.planning import lookup
-from harness.procedures.steps import Label, Scale, SetEnv
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import Label, Scale, SetEnv, command_lines
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, restrict_to_node, word
 from harness.util.tagged_text import tag
@@ -153,7 +152,7 @@ def _explain_lost_data(
     """Return the error for databases of which no ``ready`` node has a readable copy, so that a backup is needed."""
     if not candidate_nodes(view):  # NODE_IPS is not empty, but no node has one of its addresses.
         address = lookup.read_node_ips(view)[0]
-        label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
+        label = Label(command_lines.placeholder("NODE"), *view.label).commands(view)[0]
         return BadInput(
             f"no node was searched for the files of {_join_with_and(missing)}",
             why="no node has the label, and a member may have a new address",
@@ -213,7 +212,7 @@ def format_container_command(view: ClusterView, node: str, command: str) -> str:
     """
     pod = view.central_pod(node)
     if pod is not None:
-        return lines.in_pod(view, pod.name, command)
+        return command_lines.in_pod(view, pod.name, command)
     return f"on {clean(node)}, in a container of the {CENTRAL} image with the database directory mounted: {command}"
 
 
@@ -267,7 +266,7 @@ def explain_uninspected_files(
             todo=recommend_apply(command_line),
         )
     commands = [
-        f"until {lines.query_status(view, pod.name, database)}; do sleep 2; done"
+        f"until {command_lines.query_status(view, pod.name, database)}; do sleep 2; done"
         for database in missing
         for pod in pods
     ]
@@ -289,7 +288,7 @@ def _is_unread(view: ClusterView, node: Node, database: Database, read_files: Fi
 
 
 def quote_directory(view: ClusterView) -> str:
-    return word(view.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+    return word(view.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
 
 
 def _advise_restoring_copies(view: ClusterView, missing: Sequence[Database], read_files: FileInspector) -> str:
@@ -306,7 +305,7 @@ def _advise_restoring_copies(view: ClusterView, missing: Sequence[Database], rea
             # The command renames the file that is in use, so that file must have been read.
             if saved and view.leader(database) is None and _is_known(read_files, node, [database]):
                 command = (
-                    f"{lines.set_aside(directory, database)} && cp "
+                    f"{command_lines.set_aside(directory, database)} && cp "
                     f"{directory}/{word(saved[-1])} {directory}/{database.file}"
                 )
                 commands.append(f"on {clean(node.name)}: {restrict_to_node(node.address, command)}")
@@ -321,9 +320,9 @@ def _advise_empty_bootstrap(view: ClusterView, missing: Sequence[Database], node
     file.
     """
     if not nodes:
-        label = Label(lines.placeholder("NODE"), *view.label).commands(view)[0]
+        label = Label(command_lines.placeholder("NODE"), *view.label).commands(view)[0]
         return f"run {label} for each node that should run {CENTRAL}, and rerun this command"
-    rename = lines.set_aside(quote_directory(view), *missing)
+    rename = command_lines.set_aside(quote_directory(view), *missing)
     hosts = tuple(node.address for node in nodes)
     commands = [
         *Scale(CENTRAL, 0).commands(view),
@@ -332,4 +331,4 @@ def _advise_empty_bootstrap(view: ClusterView, missing: Sequence[Database], node
     commands += SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts).commands(view)
     commands += Scale(CENTRAL, len(hosts)).commands(view)
     # A restore is refused until the new databases have a leader, and that refusal would suggest another recovery.
-    return _number_steps([*commands, lines.rollout_command(view, "status", CENTRAL)])
+    return _number_steps([*commands, command_lines.rollout_command(view, "status", CENTRAL)])

@@ -32,7 +32,7 @@ from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.rebind import translate_to_backend
@@ -169,7 +169,7 @@ class Rehearsal:
     def untested_steps(self) -> list[int]:
         """Return the steps that modify the cluster and were not tested with every selected fault type."""
         tried = self.tally.tried
-        names = set(self.troubles).difference(fault.name for fault in fault_catalogue.COMMAND_FAULTS)
+        names = set(self.troubles).difference(fault.name for fault in catalogue.COMMAND_FAULTS)
         return [step for step in sorted(self.changing) if any((step, name) not in tried for name in names)]
 
     @property
@@ -272,9 +272,9 @@ class RehearsalCases:
         case, sources = request.case, fault_plans.schedules(request.schedules, request.case.seed)
         faults = request.faults
         if not (request.has_explicit_faults or request.pairs) and any(p.is_before_command for p in injection_points):
-            faults = (*faults, *fault_catalogue.COMMAND_FAULTS)
+            faults = (*faults, *catalogue.COMMAND_FAULTS)
         misconfigurations = _select_misconfigurations(request)
-        faults = tuple(fault for fault in faults if fault not in fault_catalogue.MISCONFIGURATIONS)
+        faults = tuple(fault for fault in faults if fault not in catalogue.MISCONFIGURATIONS)
         singles = single_faults.single_faults(case, injection_points, faults)
         from_start = single_faults.misconfigure_new_node(case, misconfigurations)
         matrix = len(fault_step_combinations([*from_start, *singles]))
@@ -296,7 +296,7 @@ class RehearsalCases:
 def _select_misconfigurations(request: RehearsalRequest) -> tuple[NamedFault, ...]:
     """Return the faults that the new node has from the start. Raise :class:`BadInput` if a named one cannot apply."""
     is_applicable = request.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE) and not request.pairs
-    named = tuple(fault for fault in request.faults if fault in fault_catalogue.MISCONFIGURATIONS)
+    named = tuple(fault for fault in request.faults if fault in catalogue.MISCONFIGURATIONS)
     if named and not is_applicable:
         raise BadInput(
             f"the fault {named[0].name} does not apply to this rehearsal",
@@ -307,7 +307,7 @@ def _select_misconfigurations(request: RehearsalRequest) -> tuple[NamedFault, ..
         return named
     # A backend that cannot drop packets lacks the temporary network faults too.
     supported = frozenset[FaultKind]().union(*(fault.kinds for fault in request.faults))
-    return tuple(fault for fault in fault_catalogue.MISCONFIGURATIONS if fault.kinds <= supported)
+    return tuple(fault for fault in catalogue.MISCONFIGURATIONS if fault.kinds <= supported)
 
 
 def rehearse(
@@ -355,7 +355,7 @@ def rehearse(
         words=ReplayArguments(plan_request.subject),
         lab_description="sim",
         backend="sim",
-        faults=tuple(fault_catalogue.get_fault(name) for name in faults or fault_catalogue.FAULTS),
+        faults=tuple(catalogue.get_fault(name) for name in faults or catalogue.FAULTS),
         has_explicit_faults=bool(faults),
         plan=plan,
         runs=runs,

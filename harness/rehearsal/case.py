@@ -14,7 +14,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
 from harness.rehearsal._export import Export
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NODE_ROLES
 from harness.tape import Edit, ScheduleSource, Tape, Turn
 
@@ -73,7 +73,7 @@ class PlannedFault:
         if match is None:
             todo = "use the form STEP:before|during|after|elected|tolerance=N:FAULT[@NODE]"
             raise BadInput(f"invalid injection point {text!r}", todo=todo)
-        fault = fault_catalogue.get_fault(match["trouble"])
+        fault = catalogue.get_fault(match["trouble"])
         if fault.hands is None and not match["node"]:
             todo = f"use {text}@NODE, where NODE is a node name or one of these roles: {', '.join(NODE_ROLES)}"
             raise BadInput(f"{text!r}: {fault.name} requires a target node", todo=todo)

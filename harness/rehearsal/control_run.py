@@ -45,7 +45,7 @@ from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, Resum
 from harness.rehearsal import single_run
 from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.context import OUT, FaultContext
 from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.lab_setup import open_lab
@@ -58,7 +58,7 @@ CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (Non
 """The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
 """The change in member count for each operation."""
-INDEPENDENT_INTERFERENCE = (fault_catalogue.OperatorFault.KICKS, *INSTANT_INTERFERENCE)
+INDEPENDENT_INTERFERENCE = (catalogue.OperatorFault.KICKS, *INSTANT_INTERFERENCE)
 """Actions of automation and other operators that can occur whether or not a procedure is running."""
 
 SECONDARY_VIOLATIONS = {"S15": ("S17", "S18", "P14")}
@@ -100,7 +100,7 @@ class Controls:
             return ""
         if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
             return ""  # Destroying the last copy of a database always counts against the procedure.
-        if fault_catalogue.get_fault(case.hits[0].trouble).hands is not None:
+        if catalogue.get_fault(case.hits[0].trouble).hands is not None:
             reason = self._explain_operator_fault(summary)
             return "" if reason and self.has_unexplained_quorum_loss(summary) else reason
         return self._explain_node_fault(summary)
@@ -109,7 +109,7 @@ class Controls:
         """Return why the procedure cannot prevent the failure that a fault on a node caused, or ""."""
         case = summary.case
         planned, context = case.hits[0], summary.moments[0]
-        fault = fault_catalogue.get_fault(planned.trouble)
+        fault = catalogue.get_fault(planned.trouble)
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
         if (
@@ -161,7 +161,7 @@ class Controls:
         if len(summary.case.hits) != 1 or len(summary.moments) != 1:
             return True
         fault, context = summary.case.hits[0].trouble, summary.moments[0]
-        if fault_catalogue.get_fault(fault).hands is not None:
+        if catalogue.get_fault(fault).hands is not None:
             return not self._run_with_late_fault(summary.case).ends_without_quorum
         if context.role == OUT:
             return True
@@ -232,12 +232,12 @@ class Controls:
 def _is_after_membership_change(summary: RunSummary) -> bool:
     """Return whether another operator or automation acted at a time when the procedure could no longer prevent it."""
     planned = summary.case.hits[0]
-    operator_fault = fault_catalogue.get_fault(planned.trouble).hands
+    operator_fault = catalogue.get_fault(planned.trouble).hands
     if operator_fault not in INDEPENDENT_INTERFERENCE:
         return False
     steps = _plan_steps(replace(summary.case, hits=()))
     # Another operator's pause is outside the procedure's control from its last resume step onwards.
-    if operator_fault is fault_catalogue.OperatorFault.HOLDS:
+    if operator_fault is catalogue.OperatorFault.HOLDS:
         step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
     else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
         step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
@@ -254,7 +254,7 @@ def explain_foreign_pause(summary: RunSummary) -> str:
     if summary.verdict is not Verdict.STUCK or len(case.hits) != 1 or len(summary.moments) != 1:
         return ""
     planned = case.hits[0]
-    if fault_catalogue.get_fault(planned.trouble).hands is not fault_catalogue.OperatorFault.HOLDS:
+    if catalogue.get_fault(planned.trouble).hands is not catalogue.OperatorFault.HOLDS:
         return ""
     if not all(has_tag(reason, ProblemKind.LEFT_PAUSED) for reason in summary.reasons):
         return ""

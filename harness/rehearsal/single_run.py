@@ -36,8 +36,7 @@ from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal._stall_limit import select_limited_history
 from harness.rehearsal._waiver import StallWaiver
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.faults import partial_heal
+from harness.rehearsal.faults import catalogue, partial_heal
 from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, OperatorFault
 from harness.rehearsal.faults.context import FaultContext
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
@@ -283,7 +282,7 @@ class RehearsalRun:
 
         The final check cannot find these problems, because the rehearsal ends every fault before it.
         """
-        hits = [hit for hit in self._case.hits if fault_catalogue.get_fault(hit.trouble) in MISCONFIGURATIONS]
+        hits = [hit for hit in self._case.hits if catalogue.get_fault(hit.trouble) in MISCONFIGURATIONS]
         if len(hits) != 1 or len(self._case.hits) != 1 or not any(self._injector.effects):
             return
         client, problems = self._lab.client(), []
@@ -436,7 +435,7 @@ class RehearsalRun:
         # Wait for temporary faults to expire. With partial healing, they last until _heal instead.
         if not self._case.core:
             self._lab.sleep(
-                max((fault_catalogue.get_fault(fault.trouble).duration for fault in self._case.hits), default=0.0)
+                max((catalogue.get_fault(fault.trouble).duration for fault in self._case.hits), default=0.0)
             )
         self._heal()
         self._injector.await_other_actors(SECOND_OPERATOR_TIMEOUT)
@@ -474,9 +473,7 @@ class RehearsalRun:
 
         A health check is not enough, because the cluster looks healthy between two pod restarts.
         """
-        if not any(
-            fault_catalogue.get_fault(fault.trouble).hands is OperatorFault.TEMPLATE for fault in self._case.hits
-        ):
+        if not any(catalogue.get_fault(fault.trouble).hands is OperatorFault.TEMPLATE for fault in self._case.hits):
             return
 
         def has_finished() -> bool:
@@ -595,7 +592,7 @@ class RehearsalRun:
 
 
 def _is_permanent(planned: PlannedFault) -> bool:
-    fault = fault_catalogue.get_fault(planned.trouble)
+    fault = catalogue.get_fault(planned.trouble)
     return partial_heal.is_lasting(fault.kinds) and not fault.duration
 
 

@@ -23,8 +23,7 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from harness.errors import OvnswapError, WaitTimeout
-from harness.rehearsal import forked_runs as shared_way
-from harness.rehearsal import single_run
+from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
 from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
@@ -127,7 +126,7 @@ def _run_batch(
     with suppress(Halted):
         # Share work between cases by forking only in the main thread, because a child does not inherit other threads.
         if backend == "sim" and current_thread() is main_thread():
-            shared_way.run(cases, results, should_stop)
+            forked_runs.run(cases, results, should_stop)
         for case in cases:
             if case not in results and not should_stop():
                 try:

@@ -23,7 +23,7 @@ from harness.rehearsal.campaign import (
     format_rough_duration,
 )
 from harness.rehearsal.case import Case
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import (
     FIRST_ROUND,
     classify_outcome,
@@ -170,13 +170,13 @@ def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str
 def _count_first_round(rehearsal: Rehearsal) -> int:
     """Return the number of runs that try every fault type at every step, or 0 if ``rehearsal`` does not show it."""
     # A misconfiguration takes one run, and any other fault takes one for each step.
-    at_start = [fault.name for fault in fault_catalogue.MISCONFIGURATIONS]
+    at_start = [fault.name for fault in catalogue.MISCONFIGURATIONS]
     at_each_step = [name for name in rehearsal.troubles if name not in at_start]
     if not at_each_step:
         return 0
     has_new_node = rehearsal.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE)
     steps = (rehearsal.cells - len(rehearsal.troubles)) // len(at_each_step) + 1
-    return steps * len(fault_catalogue.FAULTS) + (len(at_start) if has_new_node else 0)
+    return steps * len(catalogue.FAULTS) + (len(at_start) if has_new_node else 0)
 
 
 def _command_for_first_round(rehearsal: Rehearsal) -> str:
@@ -340,10 +340,10 @@ def describe_gaps(rehearsal: Rehearsal) -> str:
 
     A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
     """
-    if unselected := [name for name in fault_catalogue.FAULTS if name not in rehearsal.troubles]:
-        if len(unselected) == len(fault_catalogue.FAULTS):
+    if unselected := [name for name in catalogue.FAULTS if name not in rehearsal.troubles]:
+        if len(unselected) == len(catalogue.FAULTS):
             return f"the {len(unselected)} fault types that apply at each step were not selected"
-        return f"{len(unselected)} of {len(fault_catalogue.FAULTS)} fault types were not selected"
+        return f"{len(unselected)} of {len(catalogue.FAULTS)} fault types were not selected"
     if steps := rehearsal.untested_steps:
         is_every_step = len(steps) == len(rehearsal.changing)
         labels = (
@@ -479,7 +479,7 @@ def fault_table(tally: RehearsalTally) -> Iterator[str]:
         + "".join(f"{VERDICT_HEADINGS[outcome]:>{width}}" for outcome, width in widths.items())
         + f"{'STALL nb/sb':>13}"
     )
-    order = {name: number for number, name in enumerate(fault_catalogue.FAULTS)}
+    order = {name: number for number, name in enumerate(catalogue.FAULTS)}
     for name in sorted(outcomes, key=lambda n: (order.get(n, len(order)), n)):
         counts, (nb, sb) = outcomes[name], stalls[name]
         cells = "".join(f"{counts[verdict] or '-':>{width}}" for verdict, width in widths.items())

@@ -15,7 +15,7 @@ from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_U
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
 from harness.procedures.plan import API_VERSION
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report.status import NodeStatusRow, StatusReport
 from harness.report.wording import format_count, format_margin, format_remediation
 from harness.report.wrapping import WIDTH
@@ -361,7 +361,7 @@ def format_checklist(
         ticket = {"ticket": verdict} if verdict else {}
         checked = [item.as_dict() for item in checks]
         result = {"apiVersion": API_VERSION, "kind": "Verdict", **ticket, "checks": checked}
-        return data.dump({**result, **(fields or {}), **serialize_timings(notes)})
+        return json_data.dump({**result, **(fields or {}), **serialize_timings(notes)})
     failed = sum(check.verdict == REFUSED for check in checks)
     lines = [verdict or ("healthy" if not failed else f"NOT healthy: {format_count(failed, 'problem')} found")]
     lines += [*([told(f"next: {todo}")] if todo else []), ""]

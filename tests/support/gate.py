@@ -14,7 +14,7 @@ from harness.executors import create
 from harness.procedures import guarded
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report.plan_markdown import render_runbook as markdown
+from harness.report.plan_markdown import render_runbook
 
 OLD_NODE = "kube-ovn-control-plane3"
 SINGLE_RUN = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1])
@@ -50,7 +50,7 @@ def exported(members: int = 3) -> bytes:
     with closing(create("sim", ClusterSpec(members=members, spares=1))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
-        return markdown(plan, plan.forecast(view), view).encode()
+        return render_runbook(plan, plan.forecast(view), view).encode()
 
 
 def succeed(case: Case) -> RunSummary:

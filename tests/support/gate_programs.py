@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 
-SANDBOX_PROBLEM = sandbox.unavailable_reason()
+SANDBOX_PROBLEM = bubblewrap.unavailable_reason()
 in_a_sandbox = pytest.mark.skipif(bool(SANDBOX_PROBLEM), reason=f"the sandbox is unavailable: {SANDBOX_PROBLEM}")
 RECOVERY = """# nb and sb have no majority any more
 

@@ -25,8 +25,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executor import LabExecutor
-from harness.executors.kube import executor as kube_executor
-from harness.executors.kube import node_directory
+from harness.executors.kube import executor, node_directory
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import nodes
 from tests.support.cli import ovnswap
@@ -115,7 +114,7 @@ def create_simulated_site(spec: ClusterSpec, seed: int, folder: Path, patch: pyt
 def serve_site(cluster: LabExecutor, folder: Path, patch: pytest.MonkeyPatch) -> Iterator[Site]:
     """Serve a cluster of real servers on loopback, for the kube backend and the real kubectl."""
     patch.setenv("XDG_STATE_HOME", str(folder))
-    patch.setattr(kube_executor, "POLL_INTERVAL", 0.7)
+    patch.setattr(executor, "POLL_INTERVAL", 0.7)
     patch.setattr(node_directory, "RETRY_DELAY", 0.2)
     patch.setattr(nodes, "PROPAGATION_DELAY", 0.2)
     speed = 1 / cluster.spec.time_scale

@@ -23,11 +23,11 @@ from harness.addons.controllers.single_run import (
     select_suspect_changes,
 )
 from harness.addons.gate.program_result import VERDICTS, ControllerReport, overall_exit_code
-from harness.addons.lab import machine_events as infrastructure
+from harness.addons.lab import machine_events
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent
 from harness.addons.lab.practice_report import abbreviate
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.cluster._ovs_restart.counting import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
@@ -120,13 +120,13 @@ def load_events(names: Sequence[str]) -> dict[str, MachineEvent]:
     A name is a built-in event, ``FILE.toml`` or ``FILE.toml:NAME``. The default is all built-in events. Raise
     :class:`BadInput` for an unknown event or an invalid file.
     """
-    built_in = infrastructure.parse_events(
-        infrastructure.BUILTIN_EVENTS.read_text(encoding="utf-8"), infrastructure.BUILTIN_EVENTS.name
+    built_in = machine_events.parse_events(
+        machine_events.BUILTIN_EVENTS.read_text(encoding="utf-8"), machine_events.BUILTIN_EVENTS.name
     )
     selected = dict[str, MachineEvent]()
     for argument in names or built_in:
         file, name = (argument, "") if argument.endswith(".toml") else argument.rpartition(":")[::2]
-        events = infrastructure.parse_events(TextFiles().read(file, "gate"), file) if file else built_in
+        events = machine_events.parse_events(TextFiles().read(file, "gate"), file) if file else built_in
         if not events or (name and name not in events):
             raise BadInput(
                 f"event {argument!r} not found",
@@ -199,7 +199,7 @@ def gate_controller(
 
     If no sandbox is available, raise :class:`BadInput` before running anything.
     """
-    sandbox.require_sandbox()
+    bubblewrap.require_sandbox()
     settings.select_faults(())
     started_at, events, spec = time.monotonic(), load_events(names), settings.spec
     jobs = settings.jobs or (os.cpu_count() or 1) * (1 if controller.is_python else IDLE_RUNS_PER_CPU)

@@ -30,7 +30,7 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent, keeps_quorum
 from harness.addons.lab.practice import PracticeResult, is_tidiness_violation
 from harness.addons.lab.practice_report import abbreviate
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.state_dirs import HOST, KUBECONFIG
 from harness.addons.runbooks.execution.script_run import SandboxLab, open_sandbox_lab
@@ -166,11 +166,11 @@ class Controller:
                 options += ["--symlink", str(path.readlink()), str(path)]
             elif not path.name.startswith("."):
                 options += ["--ro-bind", str(path), str(path)]
-        needed = sandbox.virtualenv_paths(program) or [str(program)]
+        needed = bubblewrap.virtualenv_paths(program) or [str(program)]
         for name in [*needed, *([str(self.manifests)] if self.manifests else [])]:
             options += ["--ro-bind", name, name]
         token = lab.server.token_for(pod.namespace, pod.service_account) if pod.service_account else lab.server.token
-        lab.server.write_kubeconfig(lab.folder / KUBECONFIG, sandbox.API_PORT, token)
+        lab.server.write_kubeconfig(lab.folder / KUBECONFIG, bubblewrap.API_PORT, token)
         authority = (lab.folder / KUBECONFIG).with_suffix(".crt").read_text()
         credentials = {"token": token, "ca.crt": authority, "namespace": pod.namespace}
         files = {**pod.files, **{f"{SERVICE_ACCOUNT_DIR}/{name}": text.encode() for name, text in credentials.items()}}
@@ -179,7 +179,7 @@ class Controller:
             options += ["--ro-bind", str(lab.folder / f"mounted-{number}"), name]
         options += ["--dir", str(self.directory), "--chdir", str(self.directory)]
         variables = {name: value for name, value in pod.variables.items() if name not in PROTECTED_VARIABLES}
-        variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(sandbox.API_PORT)}
+        variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(bubblewrap.API_PORT)}
         variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
         if isinstance(lab.clock, SandboxClock):
             options += ["--ro-bind", str(lab.folder / "clock"), "/lab/clock"]
@@ -302,9 +302,9 @@ class _ControllerProcesses:
             self._install(controller.manifests)
             self._options = controller.prepare_sandbox(lab, self.pod)
 
-    def start(self, command: str = "") -> sandbox.Sandbox:
+    def start(self, command: str = "") -> bubblewrap.Sandbox:
         arguments = ["sh", "-c", f"PATH={self._path}:$PATH; exec {command or self._controller.command}"]
-        opened = sandbox.open_sandbox(self._lab.folder, arguments, self._options, self._output.fileno())
+        opened = bubblewrap.open_sandbox(self._lab.folder, arguments, self._options, self._output.fileno())
         box = self._stack.enter_context(opened)
         self._lab.start_sandbox(box)
         # Only kubectl needs real time to settle after a request. A Python controller waits in simulated time.
@@ -387,7 +387,7 @@ def run_controller(
     """
     started_at = time.monotonic()
     if controller is not None:
-        sandbox.require_sandbox()
+        bubblewrap.require_sandbox()
     driven = controller is None or controller.is_python
     with (
         open_sandbox_lab(spec, seed, partial(SandboxClock, in_turn=True) if driven else LabClock) as lab,

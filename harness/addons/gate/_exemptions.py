@@ -17,7 +17,7 @@ from harness.procedures.steps import Sleep
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import READ_ONLY_PLAN, Controls, comparable_size
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.faults.context import OUT
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -77,7 +77,7 @@ def _explain_stop(run: RunSummary, verb: str) -> str:
     is_lost, is_target = hit.trouble == "node-loss", hit.node == run.case.wanted.node
     # A plan that was supplied as a fixed list of steps cannot adapt to the fault, so stopping can be correct.
     if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):
-        if fault_catalogue.get_fault(hit.trouble).hands is OperatorFault.KICKS:
+        if catalogue.get_fault(hit.trouble).hands is OperatorFault.KICKS:
             return (
                 "the plan stops because other automation kicks a member, and an operator must stop that "
                 "automation first"

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.addons.gate.helm_rollbacks import report_helm_rollbacks
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution.script_run import ScriptRun, run_script
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.lint import LintFinding
@@ -104,7 +104,7 @@ def check_branches(
     is_branch_selected = bool(arguments) and find_script_branches(text)[0][0] > 0
     if not runs or _find_run_effects(runs[0]) or is_branch_selected:
         # Skip the lines that the lint rules have already checked in the source, including each branch of `case "$1"`.
-        traced = {("", line) for line in runbook.find_traced_lines(data, str(path))}
+        traced = {("", line) for line in reader.find_traced_lines(data, str(path))}
         # The rules cannot evaluate a stop, so skip it only if it may belong to a subcommand that was not selected.
         unselected = traced.difference(*(run.lines_run for run in runs)) if is_branch_selected or not runs else set()
         pending = [

@@ -7,7 +7,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from harness.addons.gate import stages as all_stages
 from harness.addons.gate._baselines.base_runs import BaseRuns
 from harness.addons.gate._baselines.compare import (
     add_baseline_runs,
@@ -32,8 +31,9 @@ from harness.addons.gate.result import (
     GateResult,
 )
 from harness.addons.gate.runbook_names import RunbookNames
+from harness.addons.gate.stages import build_plan_stages, partition_clusters, select_applicable_clusters
 from harness.addons.gate.subject import Subject
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.cluster._runs.explanation import Explanation, StepReference
@@ -81,20 +81,20 @@ def _gate_plan(
     others = select_export_profiles(subject, settings.other_profiles, candidates)
     others = tuple(profile for profile in others if profile not in deciding)
     settings = replace(settings, profiles=deciding, other_profiles=others)
-    applicable, skipped = all_stages.select_applicable_clusters(subject, settings.profiles)
+    applicable, skipped = select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
     changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
     if settings.pull_request is not None:
         changed_steps = {}  # The cases must not depend on the base.
     base = None if baseline is None else BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
-    stages = all_stages.build_plan_stages(
+    stages = build_plan_stages(
         subject, applicable, settings.corpus, settings.profiles, changed_steps, settings.selection
     )
     runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb), base=base)
     if subject.verb != PlanVerb.RECOVER:
         should_stop, pool = partial(settings.is_expired, started_at), settings.pool
         on_others = [replace(applicable[0], versions=versions) for versions in others]
-        on_others, skipped_releases = all_stages.partition_clusters(subject, on_others)
+        on_others, skipped_releases = partition_clusters(subject, on_others)
         skipped = [*skipped_releases, *skipped]  # The text report shows only the first few.
         other_cases = [subject.case(variant) for variant in on_others]
         runs.run_cases(
@@ -169,7 +169,7 @@ def name_ovs_bugs(
 
 
 def _runbook_names(subject: Subject, variant: ClusterVariant) -> RunbookNames:
-    saved = subject.saved_plan or (runbook.read_saved_plan(subject.data, subject.file) if subject.file else None)
+    saved = subject.saved_plan or (reader.read_saved_plan(subject.data, subject.file) if subject.file else None)
     return RunbookNames.from_plans(saved[0], *subject.plan(variant)) if saved else RunbookNames({})
 
 

@@ -34,7 +34,7 @@ from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab._stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.script_run import (
@@ -72,7 +72,7 @@ from harness.rehearsal._exposure import FailureCost
 from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
@@ -87,7 +87,7 @@ from harness.util.quoting import clean
 from harness.util.signals import stop_on_signals
 from harness.util.tagged_text import has_tag, tag
 
-FAULTS = tuple(name for name, fault in fault_catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
+FAULTS = tuple(name for name, fault in catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
 
 NO_PROGRAM = re.compile(
@@ -144,7 +144,7 @@ class Script:
         that the file names is replaced by the target node of each test case. Raise :class:`BadInput` if the file has no
         such procedure.
         """
-        written = runbook.infer_clusters(data, str(path), verb)
+        written = reader.infer_clusters(data, str(path), verb)
         home = next((candidate for candidate in written if verb in ("", candidate.verb)), None)
         if home is None:
             raise BadInput(f"{path} has no procedure to {verb or 'change'} a node", todo="omit --verb and --node")
@@ -156,7 +156,7 @@ class Script:
         return cls(
             path,
             (),
-            runbook.extract_procedure(text.encode(), str(path), home.verb) if written[1:] else text.encode(),
+            reader.extract_procedure(text.encode(), str(path), home.verb) if written[1:] else text.encode(),
             INTERPRETED,
             home,
         )
@@ -727,13 +727,13 @@ def _lint_source(subject: Subject, baseline: ScriptRun) -> Iterator[LintFinding]
     Lines that lint cannot parse are not reported, because the run has executed them.
     """
     with suppress(BadInput):
-        written = runbook.infer_clusters(subject.data, subject.file)
+        written = reader.infer_clusters(subject.data, subject.file)
         observed = runbook_from_run(subject, baseline)
         for inferred in written:
             if observed is not None and len(written) > 1 and inferred.verb != observed.verb:
                 continue  # The file has several procedures, and the run executed a different one.
             node = observed.node.name if observed is not None and observed.verb == inferred.verb else ""
-            procedures = runbook.read_runbook(subject.data, subject.file, baseline.first, node, lab=True)
+            procedures = reader.read_runbook(subject.data, subject.file, baseline.first, node, lab=True)
             read = next(other for other in procedures if other.line == inferred.line)
             read = _correct_operation(read, baseline)
             is_document = not is_program(subject.file)

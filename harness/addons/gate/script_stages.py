@@ -11,8 +11,7 @@ from itertools import chain, cycle, islice
 from math import inf
 from pathlib import Path
 
-from harness.addons.gate import corpus_stage
-from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate import corpus_stage, script_campaign
 from harness.addons.gate._baselines.base_runs import BaseRuns
 from harness.addons.gate._baselines.compare import (
     add_baseline_runs,
@@ -97,7 +96,7 @@ def gate_program(
     first_case = first.case
     runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
     script = runner.script
-    as_is.require_lab_dependencies(subject, runner.first)
+    script_campaign.require_lab_dependencies(subject, runner.first)
     hazards = list(_generate_hazard_cases(subject, runner.first, first))
     fault_free = [first, *hazards, *further]  # The hazards come early, so that a short time budget includes them.
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
@@ -151,7 +150,7 @@ def _generate_fault_free_cases(subject: Subject, lab: ClusterSpec, profiles: Seq
 
 def _generate_hazard_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:
     """Yield ``stage_case`` with each known hazard of the membership change that the run ``first`` made, if any."""
-    if (observed := as_is.runbook_from_run(subject, first)) is None:
+    if (observed := script_campaign.runbook_from_run(subject, first)) is None:
         return
     if observed.verb == PlanVerb.ADD:
         old_node, new_node = "", observed.node.name
@@ -174,7 +173,7 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     script, baseline, bash_check = Script(path, subject.arguments, subject.data).run_checked(case, settings.should_stop)
     if baseline.changes:
         return None
-    idle = as_is.lint_idle_program(subject, case.spec, baseline, settings.should_stop, way=script.way)
+    idle = script_campaign.lint_idle_program(subject, case.spec, baseline, settings.should_stop, way=script.way)
     if idle is None:
         return None
     no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
@@ -231,7 +230,8 @@ def gate_runbook(
     def pairs() -> Iterator[StageCase]:
         case = fault_free[0].case
         hits = sorted(
-            as_is.enumerate_script_faults(case.spec, len(runner.first.changes), None), key=lambda hit: hit.step
+            script_campaign.enumerate_script_faults(case.spec, len(runner.first.changes), None),
+            key=lambda hit: hit.step,
         )
         return (
             StageCase("pairs", shapes[0], pair_case)
@@ -259,7 +259,7 @@ def gate_runbook(
     runner.compare_with_base(result, merge_step_changes(changes.values()))
     if runner.first.code == 0 and not runner.first.refused:
         with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
-            as_is.require_lab_dependencies(subject, runner.first)
+            script_campaign.require_lab_dependencies(subject, runner.first)
             result.findings = tuple(drop_executed_lines(result.findings, subject.to_runbook(shapes[0])[0]))
     runner.add_branch_findings(result, None)
     worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
@@ -290,8 +290,8 @@ class _ScriptRunner:
         if self._bash_check is not None:
             self._started_at += self._bash_check.seconds  # The check does not use up the budget.
         if not settings.should_stop():
-            as_is.require_changes(script.path, self.first)
-        notify(f"fault-free run: {as_is.summarize_run(self.first)}")
+            script_campaign.require_changes(script.path, self.first)
+        notify(f"fault-free run: {script_campaign.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._comparable_runs: list[StageRun] = []
         self._uncounted_results: dict[Case, ScriptRun] = {}
@@ -326,7 +326,10 @@ class _ScriptRunner:
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
         hits = [
-            *filter(self._settings.selection.includes, as_is.enumerate_script_faults(largest, changes, None, at_lowest))
+            *filter(
+                self._settings.selection.includes,
+                script_campaign.enumerate_script_faults(largest, changes, None, at_lowest),
+            )
         ]
         count, first = len({(hit.step, hit.trouble) for hit in hits}), fault_free_cases[0]
         ordered = order_faults(describe_script_sites(hits, at_lowest), changed)

@@ -26,12 +26,12 @@ from harness.executor import WaitTimeout
 from harness.procedures.steps import Kick, Remove
 from harness.rehearsal.case import Case
 from harness.rehearsal.corpus import CorpusEntry
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import fault_plans, single_faults
 
 READING_SECONDS = 15.0
 """The time that a careful operator takes to read each command's output, in simulated seconds."""
-UNSURVIVABLE_FAULTS = tuple(name for name, fault in fault_catalogue.FAULTS.items() if fault.needs_operator)
+UNSURVIVABLE_FAULTS = tuple(name for name, fault in catalogue.FAULTS.items() if fault.needs_operator)
 """Faults that the gate skips, because no procedure survives them without manual intervention."""
 PCT_DEPTH = 3
 """The depth for probabilistic concurrency testing (PCT), which every third randomized run uses.
@@ -150,10 +150,10 @@ def generate_schedule_cases(subject: Subject, variants: Sequence[ClusterVariant]
             yield StageCase("schedules", shape, replace(case, depth=PCT_DEPTH if seed % 3 == 0 else 0))
 
 
-def select_gate_faults(names: Sequence[str] = ()) -> list[fault_catalogue.NamedFault]:
+def select_gate_faults(names: Sequence[str] = ()) -> list[catalogue.NamedFault]:
     """Return the faults called ``names``, or the gate's default faults if there are no names."""
-    names = names or [name for name in fault_catalogue.FAULTS if name not in UNSURVIVABLE_FAULTS]
-    return [fault_catalogue.get_fault(name) for name in names]
+    names = names or [name for name in catalogue.FAULTS if name not in UNSURVIVABLE_FAULTS]
+    return [catalogue.get_fault(name) for name in names]
 
 
 def generate_single_fault_cases(
@@ -173,7 +173,7 @@ def generate_single_fault_cases(
     def order_cases(variant: ClusterVariant) -> list[tuple[Priority, StageCase]]:
         case, changed = subject.case(variant), changed_steps.get(variant, ())
         points = _find_injection_points(case)
-        types = [*select_gate_faults(selection.faults), *(() if selection.faults else fault_catalogue.COMMAND_FAULTS)]
+        types = [*select_gate_faults(selection.faults), *(() if selection.faults else catalogue.COMMAND_FAULTS)]
         faults = single_faults.list_single_faults(points, types)
         ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), changed, str(variant))
         count = len({(fault.step, fault.trouble) for fault in ordered})

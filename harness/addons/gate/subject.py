@@ -22,8 +22,7 @@ from harness.addons.gate.cluster_matrix import (
     with_installation_settings,
 )
 from harness.addons.lab._stubs import Stub, get_stubs
-from harness.addons.runbooks import lint
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import lint, reader
 from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.execution._exports.text import ExportedText
 from harness.addons.runbooks.formats.exported_plans import is_export
@@ -210,7 +209,7 @@ class Subject:
         plan, view = self.plan(variant)
         if not self.file:
             return plan_to_runbook(plan, view, self.label), view
-        saved = self.saved_plan or runbook.read_saved_plan(self.data, self.file)
+        saved = self.saved_plan or reader.read_saved_plan(self.data, self.file)
         return (plan_to_runbook(plan, view, self.file, saved[1]) if saved else self.read(view, plan.target.node)), view
 
     def findings(self, variant: ClusterVariant) -> list[LintFinding]:
@@ -238,7 +237,7 @@ class Subject:
         is_user_cluster = bool(self.cluster_files) and {member.name for member in view.nodes} == set(
             self.base.node_names()
         )
-        procedures = runbook.read_runbook(self.data, self.file, view, node, lab=not is_user_cluster, verb=self.verb)
+        procedures = reader.read_runbook(self.data, self.file, view, node, lab=not is_user_cluster, verb=self.verb)
         return next(procedure for procedure in procedures if (procedure.verb, procedure.line) == (self.verb, self.line))
 
     def bind(self, view: ClusterView, node: str) -> PlanRequest:
@@ -249,14 +248,14 @@ class Subject:
         if self.procedure:
             spare = _find_spare_node(view) if self.verb == PlanVerb.REPLACE else ""
             return PlanRequest(self.procedure, self.verb, node, spare, self.accept_stall, function=self.function)
-        saved = self.saved_plan or runbook.read_saved_plan(self.data, self.file)
+        saved = self.saved_plan or reader.read_saved_plan(self.data, self.file)
         if saved is None:
             return PlanRequest.from_fixed_plan(self.read(view, node).simulated_plan())
         return request_for_plan(translate_plan(saved[0], view, node), view)
 
     def bind_export(self, view: ClusterView, node: str, case: Case) -> ExportedText | None:
         """Return the text to execute for ``node`` in the cluster ``view`` of ``case``, or None to execute the steps."""
-        saved = runbook.read_saved_plan(self.data, self.file) if self.runs_export else None
+        saved = reader.read_saved_plan(self.data, self.file) if self.runs_export else None
         if saved is None:
             return None
         plan = translate_plan(saved[0], view, node)
@@ -388,7 +387,7 @@ def subjects_from_file(
     it. Raise :class:`BadInput` if the file is not a runbook, has no matching procedure or has a line that cannot be
     parsed.
     """
-    saved = runbook.read_saved_plan(data, name)
+    saved = reader.read_saved_plan(data, name)
     if saved is not None:
         plan, lines = saved
         members = (rebind.initial_member_count(plan),)
@@ -422,11 +421,11 @@ def subjects_from_file(
 
 def lint_parsable_parts(data: bytes, name: str) -> Iterator[LintFinding]:
     """Yield the lint findings for the parts of a program that can be parsed. Only a run can check the rest."""
-    for inferred in runbook.infer_clusters(data, name):
+    for inferred in reader.infer_clusters(data, name):
         view = Subject.view(
             ClusterVariant(inferred.spec.members, NEW, False, inferred.spec.versions, base=inferred.spec)
         )
-        procedures = runbook.read_runbook(data, name, view, inferred.node, lab=True)
+        procedures = reader.read_runbook(data, name, view, inferred.node, lab=True)
         all_findings = lint.lint(next(procedure for procedure in procedures if procedure.line == inferred.line), view)
         yield from (finding for finding in all_findings if finding.rule not in lint.LINE_RULES)
 
@@ -436,7 +435,7 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
 
     Each procedure is parsed immediately, so that errors are reported before the first run.
     """
-    written = runbook.infer_clusters(file.data, file.file, file.verb)
+    written = reader.infer_clusters(file.data, file.file, file.verb)
     for inferred in written:
         label = f"{file.file}: {inferred.verb}" if len(written) > 1 else file.file
         subject = replace(file, label=label, verb=inferred.verb, line=inferred.line, _plan_cache={})
@@ -472,7 +471,7 @@ def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
         )
         yield subject
     if not written:
-        runbook.read_runbook(file.data, file.file, file.view(file.default_cluster))
+        reader.read_runbook(file.data, file.file, file.view(file.default_cluster))
 
 
 def default_target_node(verb: str, view: ClusterView) -> str:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from harness.addons.gate.result import GateResult, compute_metrics
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.command_table import UnrecognizedLine
-from harness.addons.runbooks.formats import exported_plans as plan_export
-from harness.addons.runbooks.formats import source_file
+from harness.addons.runbooks.formats import exported_plans, source_file
 from harness.addons.runbooks.lint.rules import unrecognized_line_findings
 
 
@@ -17,9 +16,9 @@ def reject_unreadable_export(data: bytes, name: str) -> GateResult | None:
     run that ignored the edit would say nothing about the edited file.
     """
     text = source_file.decode(data, name)
-    if (export := plan_export.read_export(text, None)) is not None:
+    if (export := exported_plans.read_export(text, None)) is not None:
         verb, unclear = export[0].verb, export[2]
-    elif mark := plan_export.PLAN_MARKER_PATTERN.search(text):
+    elif mark := exported_plans.PLAN_MARKER_PATTERN.search(text):
         line = text.count("\n", 0, mark.start()) + 1
         verb, unclear = "", [UnrecognizedLine(line, mark[0], "this comment exactly as ovnswap plan wrote it")]
     else:

@@ -18,7 +18,7 @@ from harness.cluster import health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
-from harness.procedures._stop import live as node_stop
+from harness.procedures._stop import live
 from harness.procedures._stop.checks import check_deletion, is_allowed, resolve_nodes, select_members
 from harness.procedures._stop.replication_watch import ReplicationWatch
 from harness.procedures.request import PlanRequest, build_plan
@@ -120,7 +120,7 @@ async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
         if is_allowed(checks) or cluster.now() >= deadline:
             return checks
         before = cluster.now()
-        await clock.sleep(min(node_stop.POLL_INTERVAL, deadline - before))
+        await clock.sleep(min(live.POLL_INTERVAL, deadline - before))
         if cluster.now() == before:  # lint runs on a frozen clock, so the answer cannot change.
             return checks
 
@@ -132,14 +132,14 @@ async def _check(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     if "--permanent" in command.flags:
         return check_deletion(view, nodes, cluster.files)
     if "--quick" in command.flags:
-        return node_stop.check_stop_quickly(view, nodes, accept_stall=accept_stall)
-    checks = node_stop.check_stop_once(cluster, command.names, accept_stall=accept_stall)
+        return live.check_stop_quickly(view, nodes, accept_stall=accept_stall)
+    checks = live.check_stop_once(cluster, command.names, accept_stall=accept_stall)
     if not is_allowed(checks) or not select_members(view, nodes):
         return checks
     watch = ReplicationWatch()
-    for pause in node_stop.observe(cluster, watch):
+    for pause in live.observe(cluster, watch):
         await changes.clock.sleep(pause)
-    return node_stop.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts, accept_stall=accept_stall)
+    return live.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts, accept_stall=accept_stall)
 
 
 async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check]:
@@ -147,8 +147,8 @@ async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check
     cluster, clock = changes.cluster, changes.clock
     view = cluster.view()
     if members := select_members(view, resolve_nodes(view, command.names)):
-        await clock.within(TRANSFER_TIMEOUT, lambda: node_stop.request_transfers(cluster, members))
-        await clock.sleep(node_stop.find_checker_delay(view, members))
-        await clock.within(node_stop.SETTLE_TIMEOUT, lambda: node_stop.has_settled(cluster.view(), members))
-    checks = node_stop.check_stop_once(cluster, command.names, accept_stall="--accept-stall" in command.flags)
-    return [*checks, node_stop.check_leaders(cluster.view(), members)] if members else checks
+        await clock.within(TRANSFER_TIMEOUT, lambda: live.request_transfers(cluster, members))
+        await clock.sleep(live.find_checker_delay(view, members))
+        await clock.within(live.SETTLE_TIMEOUT, lambda: live.has_settled(cluster.view(), members))
+    checks = live.check_stop_once(cluster, command.names, accept_stall="--accept-stall" in command.flags)
+    return [*checks, live.check_leaders(cluster.view(), members)] if members else checks

@@ -11,11 +11,11 @@ import re
 import shlex
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import replace
-from importlib import resources as shipped
+from importlib import resources
 from typing import Any
 
 from fake_kube.api_errors import Refusal
-from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.cmdline import kubectl_options
 from harness.addons.cmdline.normalize import split_by_target
 from harness.addons.lab._ovnswap_program import run_ovnswap
 from harness.addons.lab._script_paths import SCRIPT_ROOT, choose_script_directory, join_path
@@ -136,7 +136,7 @@ class OperatorShell(ShellHooks):
     async def _script(self, call: ProgramCall) -> int:
         if call.name == "helm":
             self._record_command(call, ["helm", *call.words])
-        text = shipped.files("harness.addons.lab").joinpath("programs", call.name).read_text(encoding="utf-8")
+        text = resources.files("harness.addons.lab").joinpath("programs", call.name).read_text(encoding="utf-8")
         text, inner = text.replace("kube-system", self.cluster.spec.namespace), call.shell.create_subshell()
         inner.variables |= {"OVNSWAP_LAB_HERE": self.here[0], "OVNSWAP_LAB_CLOCK": "played"}
         before, self._in_program = self._in_program, True
@@ -173,7 +173,7 @@ class OperatorShell(ShellHooks):
     async def _kubectl(self, call: ProgramCall) -> int:
         if call.words[:1] == ["ovnswap"]:
             return await self._ovnswap(replace(call, words=call.words[1:]))
-        parsed = [*kubectl.parse_kubectl_arguments(call.words)]
+        parsed = [*kubectl_options.parse_kubectl_arguments(call.words)]
         names = [part for part in parsed if isinstance(part, str)]
         options = {part.name: part for part in parsed if not isinstance(part, str)}
         self._record_command(call, ["kubectl", *call.words])

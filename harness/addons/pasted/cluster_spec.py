@@ -41,7 +41,7 @@ from harness.cluster.version_overrides import override_versions
 from harness.errors import BadInput, Refused
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
-from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.diagnosis import stray_servers
 from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.util.tagged_text import has_tag
@@ -139,7 +139,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
     # Faults to reproduce on nodes that are up, each under the name that --initial-fault uses.
     initial_faults: list[tuple[str, Node]] = []
     if view is not None and not databases:
-        initial_faults += [("kicked", node) for node, _ in outsiders.find_failed_joins(view) if node.ready]
+        initial_faults += [("kicked", node) for node, _ in stray_servers.find_failed_joins(view) if node.ready]
         # Two members at one address mean that the server lost its file and rejoined with a new ID.
         for node in (candidate for candidate in view.nodes if candidate.ready):
             if recreated := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:

@@ -7,7 +7,7 @@ import re
 import shlex
 from collections.abc import Callable
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
 from harness.addons.cmdline.read_only import is_irrelevant_command
 
@@ -44,19 +44,21 @@ _PROSE_WORD_PATTERN = re.compile(r"(?i)the|an?|to|is|was|we|i|of|and|now|then|[^
 
 def changed_parts(command: str) -> Parts:
     """Return the parts of the cluster that ``command`` may have changed, including in loops, pipes and ``$(...)``."""
-    parts, nodes = NOTHING, [grammar.parse(command).root_node]
+    parts, nodes = NOTHING, [bash_grammar.parse(command).root_node]
     while nodes:
         node = nodes.pop()
         nodes += node.children
         if node.type == "command":
-            words = [grammar.node_source(child) for child in node.named_children if child.type != "variable_assignment"]
+            words = [
+                bash_grammar.node_source(child) for child in node.named_children if child.type != "variable_assignment"
+            ]
             parts |= _simple_command_effects(
                 [re.sub(r"^(['\"])(.*)\1$", r"\2", word, flags=re.DOTALL) for word in words]
             )
         elif node.type == "file_redirect" and re.search(
-            r">.*(?:/etc/\S*ovn/|_db\.db$|sysrq)", grammar.node_source(node)
+            r">.*(?:/etc/\S*ovn/|_db\.db$|sysrq)", bash_grammar.node_source(node)
         ):
-            parts |= mentioned_databases(grammar.node_source(node))
+            parts |= mentioned_databases(bash_grammar.node_source(node))
     return ALL if re.search(r"\|\s*(?:sudo )?(?:ba)?sh\b", command) else parts
 
 

@@ -7,9 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
-from harness.addons.pasted import kubectl_tables as tables
-from harness.addons.pasted import line_facts as details
-from harness.addons.pasted import node_files, outage_facts
+from harness.addons.pasted import kubectl_tables, line_facts, node_files, outage_facts
 from harness.addons.pasted._collections import unwrap
 from harness.addons.pasted._evidence import EvidenceFinder
 from harness.addons.pasted._failed_requests import FailedRequest, find_failed_requests
@@ -94,7 +92,7 @@ class PastedFacts:
     workloads: list[WorkloadRow] = field(default_factory=list)
     scaled: list[tuple[InputLocation, int]] = field(default_factory=list)
     """The desired replica counts of ovn-central that ``kubectl scale`` or ``kubectl describe`` shows."""
-    files: list[details.DirectoryListing] = field(default_factory=list)
+    files: list[line_facts.DirectoryListing] = field(default_factory=list)
     skipped_entries: list[SkippedLine] = field(default_factory=list, kw_only=True)
     node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
     pods_node_ips: list[tuple[InputLocation, tuple[str, ...]]] = field(default_factory=list)
@@ -103,7 +101,7 @@ class PastedFacts:
     northd_probe_intervals: list[int] = field(default_factory=list, kw_only=True)
     changes: list[InterleavedLine] = field(default_factory=list)
     troubles: list[InterleavedLine] = field(default_factory=list)
-    releases: details.Releases = field(default_factory=details.Releases)
+    releases: line_facts.Releases = field(default_factory=line_facts.Releases)
     errors: list[tuple[InputLocation, str]] = field(default_factory=list)
     """Server errors from inputs that contain nothing else, so that it is unknown which server reported them."""
     strangers: list[tuple[str, BadInput]] = field(default_factory=list)
@@ -252,16 +250,16 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
     pods, nodes, is_object = _read_objects(facts, section)
     understood = {change.source.line for change in facts.changes if change.source.name == section.name}
     if not is_object:
-        pods = tables.mark_replaced_pods(list(tables.pod_rows(section)))
-        nodes = list(tables.node_rows(section))
-        facts.workloads += tables.workload_rows(section)
+        pods = kubectl_tables.mark_replaced_pods(list(kubectl_tables.pod_rows(section)))
+        nodes = list(kubectl_tables.node_rows(section))
+        facts.workloads += kubectl_tables.workload_rows(section)
         understood.update(row.source.line for row in pods)
         understood.update(row.source.line for row in nodes)
-        facts.node_ips += details.node_ips(section, command)
-        facts.pods_node_ips += details.pods_node_ips(section)
-        facts.northd_probe_intervals += details.northd_probe_intervals(section)
-        facts.scaled += details.replicas(section)
-        facts.enable_ssl += details.enable_ssl(section)
+        facts.node_ips += line_facts.node_ips(section, command)
+        facts.pods_node_ips += line_facts.pods_node_ips(section)
+        facts.northd_probe_intervals += line_facts.northd_probe_intervals(section)
+        facts.scaled += line_facts.replicas(section)
+        facts.enable_ssl += line_facts.enable_ssl(section)
         # Read versions from plain text only. A Node object lists cached images, which may be years old.
         facts.releases.read(section)
     explained = _read_check_results(facts, section, command)
@@ -272,7 +270,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
     for node_table in split_tables(nodes):
         is_wide = all(row.labels_known and row.node.address for row in node_table)
         facts.nodes.append(Listing(node_table[0].source, node_table, lists_all, is_wide))
-    if described := tuple(tables.described_nodes(section)):
+    if described := tuple(kubectl_tables.described_nodes(section)):
         facts.nodes.append(Listing(described[0].source, described, is_all=False, is_wide=False))
         # The NotReady node gets its own finding, so its conditions and taints need not be reported as faults.
         if not all(row.node.ready for row in described):
@@ -290,7 +288,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
             facts.others.append(answer)
         else:
             facts.storage.append(answer)
-    listed = details.parse_directory_listing(section, command)
+    listed = line_facts.parse_directory_listing(section, command)
     facts.skipped_entries += listed.skipped if listed is not None else find_unused_entries(section)
     if listed is not None and not listed.has_failed:
         facts.files.append(listed)

@@ -8,8 +8,7 @@ from dataclasses import dataclass, replace
 from harness.addons.pasted.facts import PastedFacts
 from harness.addons.pasted.kube_objects import ParsedObject, as_workload
 from harness.addons.pasted.transcript import CommandSection, InputLocation, parse_command
-from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, kube_objects, placement
-from harness.cluster import installation as deployed
+from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, installation, kube_objects, placement
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
 from harness.cluster.names import CONTROLLER, MONITOR
 from harness.cluster.object_names import is_namespace
@@ -49,7 +48,7 @@ def infer_installation(
     release = releases[0] if len(releases) == 1 else ""
     if item is not None:
         try:
-            described = deployed.parse_installation(
+            described = installation.parse_installation(
                 item.item, [{"metadata": {"labels": dict(node.labels)}} for node in nodes], ""
             )
         except Refused as refusal:
@@ -122,7 +121,7 @@ def node_ips(facts: PastedFacts, namespace: str, node_ips_override: Sequence[str
     servers = [host_of(answer.status.address) for answer in facts.answers if answer.status is not None]
     is_stateful = item is not None and item.item["kind"] == "StatefulSet"
     if is_stateful or any(host.startswith(f"{CENTRAL}-") for host in servers):
-        raise deployed.hosted_control_plane_error(namespace)
+        raise installation.hosted_control_plane_error(namespace)
     if item is not None and (workload := as_workload(item)) is not None and workload.env.get("NODE_IPS"):
         return split_list(workload.env["NODE_IPS"])
     for before, after in zip(facts.node_ips, facts.node_ips[1:], strict=False):

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster._logs.lines import MEANINGS as _MEANINGS
+from harness.cluster._logs.lines import MEANINGS
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ _LOGGED = re.compile(
     r"^(?:ovn db file|conflicting live|failed to get live) |^Unreasonably long \d+ms |SSL routines:"
 )
 
-_PHRASES = (re.escape(phrase) for phrases, _, _ in _MEANINGS for phrase in phrases)
+_PHRASES = (re.escape(phrase) for phrases, _, _ in MEANINGS for phrase in phrases)
 _STARTS = r"^ *\* (?:ovn\S+ is not running|Starting ov|Waiting for OVN_)"
 """Lines that ovn-ctl prints on every pod start."""
 _NO_SOCKET = r"\|unixctl\|WARN\|failed to connect to "
@@ -63,7 +63,7 @@ def log_lines(section: CommandSection, pod: str) -> Iterator[LogLine]:
     Only one line is yielded for each kind of problem. ``pod`` is the pod whose log this is.
     """
     text = section.text
-    for phrases, meaning, name in _MEANINGS:
+    for phrases, meaning, name in MEANINGS:
         for at in (text.find(phrase) for phrase in phrases):
             start = text.rfind("\n", 0, max(at, 0)) + 1
             line = text[start:].partition("\n")[0].strip() if at >= 0 else ""

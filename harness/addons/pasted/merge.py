@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from harness.addons.pasted import server_reports as members
+from harness.addons.pasted import server_reports
 from harness.addons.pasted._evidence import ResolvedEvidence
 from harness.addons.pasted._failed_requests import report_failed_queries
 from harness.addons.pasted._storage_owners import add_queried_pods, find_unidentified_damage, mark_unidentified
@@ -156,7 +156,10 @@ def merge_facts(
         **dict.fromkeys(inferred.known, True),
     }
     known[Fact.LABELLED] = all(row.labels_known for row in rows) and all(map(known.get, (Fact.LABEL, Fact.NODES)))
-    errors = [*members.superseded_errors(found.answers, reports, place), *_find_unidentified_errors(found, place)]
+    errors = [
+        *server_reports.superseded_errors(found.answers, reports, place),
+        *_find_unidentified_errors(found, place),
+    ]
     remarks = _without_reported_damage(classify_remarks(found, all_nodes, pods, errors), symptoms)
     # If the selector label or a node's labels are unknown, assume that the nodes that run ovn-central have the label.
     labelled = names | {node.name for node in ended if node.address in order}
@@ -499,13 +502,13 @@ def _reports(
     # Use each pod's original status, such as CrashLoopBackOff. In `listed`, a cause from the log may be appended to it.
     reasons = {row.pod.name: row.pod.reason for listing in facts.pods for row in listing.rows}
     pods = (replace(row.pod, reason=reasons[row.pod.name]) for row in listed)
-    reports = report_stopped_containers(members.reports(facts.answers, place), pods, facts.without_container)
+    reports = report_stopped_containers(server_reports.reports(facts.answers, place), pods, facts.without_container)
     reports = report_failed_queries(reports, (row.pod for row in listed), facts.failed_requests)
     if hosts is not None:
         if not reports:
             _check_any_node_is_ready(listed, nodes)
         _check_both_databases(facts, reports, hosts, namespace)
-    reports = members.with_storage(reports, facts.storage, facts.answers, place)
+    reports = server_reports.with_storage(reports, facts.storage, facts.answers, place)
     # A server that was not queried is assumed to be up if its peers heard from it recently. That is wrong if its pod
     # was just deleted. So drop such servers if their nodes have no pod and there are enough unscheduled replacement
     # pods to account for them.

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.cmdline import kubectl_options
 from harness.addons.cmdline.prompts import parse_command_line
 from harness.addons.pasted.line_prefixes import strip_common_prefixes
 from harness.cluster import Database
@@ -207,7 +207,7 @@ def parse_command(section: CommandSection) -> ParsedCommand:
         rest, inside = rest[:at], rest[at + 1 :]
     # plain_words collects the arguments other than the namespace and the options in _IGNORED_OPTIONS.
     namespace, plain_words = "", []
-    for part in kubectl.parse_kubectl_arguments(rest):
+    for part in kubectl_options.parse_kubectl_arguments(rest):
         if isinstance(part, str):
             plain_words.append(part)
         elif part.name == "namespace":

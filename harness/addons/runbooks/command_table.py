@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from operator import eq
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 from harness.addons.cmdline._helm.charts import ChartUpgrade
 from harness.addons.cmdline._helm.errors import RejectedByHelm, UnsupportedHelmInput
 from harness.addons.cmdline._version_changes import describe_version_change
@@ -331,7 +331,7 @@ def parse_command(
     if image := _SET_IMAGE.fullmatch(" ".join(normalized)):
         why = describe_version_change("the image", image["image"])
         return RunbookCommand(UNSIMULATED_VERB, line, text, {"why": why}, namespace, prose)
-    is_known = tools.starts_with_command(" ".join(normalized)) or normalized[0] in (
+    is_known = detect.starts_with_command(" ".join(normalized)) or normalized[0] in (
         "ip",
         "iptables",
         "tar",

@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.cmdline._helm.charts import replace_member_list
 from harness.addons.cmdline.normalize import normalize_command, strip_wrappers
 from harness.addons.cmdline.read_only import is_irrelevant_command
@@ -73,14 +73,14 @@ _EXIT_GUARDS = ("list", "if_statement", "command")
 
 def is_piped_to_commands(shell: Shell) -> bool:
     """Return whether the current command is in a pipeline that turns output into further commands."""
-    pipes = (grammar.node_source(frame.node) for frame in shell.frames if frame.node.type == "pipeline")
+    pipes = (bash_grammar.node_source(frame.node) for frame in shell.frames if frame.node.type == "pipeline")
     return any(re.search(r"\| *(?:xargs|while|(?:ba)?sh)\b", pipe) for pipe in pipes)
 
 
 def _find_exit_site(shell: Shell) -> list[tuple[str, int]]:
     """Return the call stack of the exiting statement. For ``exit``, start at the check or call that led to it."""
     frames = shell.frames
-    if re.match(r"exit\b", grammar.node_source(frames[0].node)):
+    if re.match(r"exit\b", bash_grammar.node_source(frames[0].node)):
         callers = [frame for frame in frames[1:] if frame.node.type in _EXIT_GUARDS]
         frames = (*callers, frames[0])
     return [(frame.file, frame.line) for frame in frames if frame.line]

@@ -13,10 +13,10 @@ from functools import lru_cache
 from itertools import pairwise, zip_longest
 from pathlib import Path
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
 from harness.addons.lab._stubs import Stub, get_stubs
-from harness.addons.runbooks import infer_cluster as clusters
+from harness.addons.runbooks import infer_cluster
 from harness.addons.runbooks.command_table import (
     PLUGIN_RESTORE,
     READ_ONLY_VERBS,
@@ -28,9 +28,7 @@ from harness.addons.runbooks.command_table import (
 )
 from harness.addons.runbooks.error_tags import ReadFailure
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
-from harness.addons.runbooks.formats import exported_plans as plan_export
-from harness.addons.runbooks.formats import markdown as markdown_page
-from harness.addons.runbooks.formats import markup, source_file
+from harness.addons.runbooks.formats import exported_plans, markdown, markup, source_file
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.source_file import Heading, SourceCommand
 from harness.addons.runbooks.infer_cluster import InferredCluster
@@ -188,26 +186,26 @@ def read_runbook(
         verb: The ``--verb`` option, which decides whether a removal and an addition form one replacement.
     """
     text = source_file.decode(data, name)
-    saved = plan_export.read_export(text, view)
+    saved = exported_plans.read_export(text, view)
     if saved is not None:
         plan, lines, unclear = saved
         written = tuple(RunbookStep(step, *at) for step, at in zip(plan.steps, lines, strict=True))
         book = Runbook(name, plan.verb, 1, lookup.find_node(view, plan.target.node), written, tuple(unclear), plan)
-        return (replace(book, exported_commands=plan_export.list_commands(text)),)
+        return (replace(book, exported_commands=exported_plans.list_commands(text)),)
     parsed, inferences, uses_responses = _survey(text, name, verb)
     commands = [part for part in parsed if isinstance(part, RunbookCommand)]
     unclear = [part for part in parsed if isinstance(part, UnrecognizedLine)]
     texts = [*(entry.text for entry in commands), *(entry.text for entry in unclear)]
     procedures = split_procedures(parsed, view.label[0], verb)
     _check_playbook(name, text, procedures)
-    if not any(map(tools.reaches_cluster, texts)):
-        if suggest_sandbox(name, text) and tools.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
+    if not any(map(detect.reaches_cluster, texts)):
+        if suggest_sandbox(name, text) and detect.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
             problem = tag(
                 f"{name} is a program whose commands cannot be determined without running it",
                 ReadFailure.OPAQUE_PROGRAM,
             )
             raise BadInput(problem, todo=_sandbox_advice(name))
-        if unclear and tools.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
+        if unclear and detect.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
             raise _not_understood_error(name, unclear)
         what = "has no kubectl or OVN commands" if texts else "has no commands"
         todo = "pass a document or script that contains commands (see docs/reference/runbook-formats.md)"
@@ -316,7 +314,7 @@ def list_procedures(data: bytes, name: str, label: str, verb: str = "") -> list[
     ``label`` is the key of ovn-central's node label. Raise :class:`BadInput` if the file is not text.
     """
     text = source_file.decode(data, name)
-    if plan_export.read_export(text, None) is not None:
+    if exported_plans.read_export(text, None) is not None:
         return []
     return [(section.verb, section.line) for section in split_procedures(_survey(text, name, verb)[0], label, verb)]
 
@@ -330,7 +328,7 @@ def is_maintenance(data: bytes, name: str) -> bool:
         return False
     if procedures:
         return False
-    commands = [part.text for part in markdown_page.parse_runbook_parts(text) if isinstance(part, SourceCommand)]
+    commands = [part.text for part in markdown.parse_runbook_parts(text) if isinstance(part, SourceCommand)]
     has_drain = any(isinstance(part, RunbookCommand) and part.verb == "drain" for part in parsed)
     return has_drain or any(re.search(r"\breboot\b", command) for command in commands)
 
@@ -342,7 +340,7 @@ def infer_clusters(data: bytes, name: str, verb: str = "") -> list[InferredClust
     if the file is not text.
     """
     text = source_file.decode(data, name)
-    return [] if plan_export.read_export(text, None) is not None else [*_survey(text, name, verb)[1]]
+    return [] if exported_plans.read_export(text, None) is not None else [*_survey(text, name, verb)[1]]
 
 
 def extract_procedure(data: bytes, name: str, verb: str) -> bytes:
@@ -397,7 +395,7 @@ def _trace_file(
         trace_commands,
     )
 
-    if plan_export.is_script(text):
+    if exported_plans.is_script(text):
         problem = f"{name} is a script from `ovnswap plan` whose step data is missing or invalid"
         raise BadInput(
             problem, todo="export the plan again as Markdown or JSON, for example: ovnswap plan ... -f plan.md"
@@ -412,7 +410,7 @@ def _trace_file(
     parts = (
         [SourceCommand(1, source_file.rewrite_script_paths(text, called_texts))]
         if shell
-        else markdown_page.parse_runbook_parts(text)
+        else markdown.parse_runbook_parts(text)
     )
     called_texts = {
         file_name: source_file.rewrite_script_paths(content, called_texts)
@@ -451,12 +449,12 @@ def _survey_with_stubs(
         ]
         commands = [part for part in parsed if isinstance(part, RunbookCommand)]
         default_spec, example = (
-            clusters.infer_installation(commands),
+            infer_cluster.infer_installation(commands),
             ExampleCluster.from_runbook(commands, _plain_text(text, name), name),
         )
         procedures = enumerate(split_procedures(parsed, default_spec.label[0], verb))
         inferences = [
-            clusters.infer_procedure_cluster(section, example, default_spec, text, first=not number)
+            infer_cluster.infer_procedure_cluster(section, example, default_spec, text, first=not number)
             for number, section in procedures
         ]
         if not (uses_responses and inferences and inferences[0].is_consistent):
@@ -486,7 +484,7 @@ def read_saved_plan(data: bytes, name: str) -> tuple[Plan, tuple[int, ...]] | No
     The plan is not checked against a cluster. Raise :class:`BadInput` if the file is not text or has an edit that is
     not understood.
     """
-    export = plan_export.read_export(source_file.decode(data, name), None)
+    export = exported_plans.read_export(source_file.decode(data, name), None)
     if export is None:
         return None
     plan, lines, unclear = export

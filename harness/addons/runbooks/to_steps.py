@@ -23,7 +23,7 @@ from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.tls import find_real_tls
-from harness.procedures import steps as made
+from harness.procedures import steps
 from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import find_main_container
 from harness.util.tagged_text import find_tag
@@ -117,33 +117,33 @@ class _StepConverter:
             case "kick":
                 database = Database(call["db"])
                 self._kicked[database] = binding.map_server(database, call["id"])
-                return made.Kick(database, self._kicked[database])
+                return steps.Kick(database, self._kicked[database])
             case "unlabel" | "label":
                 key, value = binding.view.label
                 if call["key"] != key or call["value"] not in ("", value):
                     raise Unbound(f"the label {key}={value}")
                 node = binding.map_node_name(call["node"])
-                return made.Unlabel(node, key) if call.verb == "unlabel" else made.Label(node, key, value)
+                return steps.Unlabel(node, key) if call.verb == "unlabel" else steps.Label(node, key, value)
             case "drain" | "forget":
-                return (made.Drain if call.verb == "drain" else made.DeleteNode)(
+                return (steps.Drain if call.verb == "drain" else steps.DeleteNode)(
                     *self._name_and_address(binding.map_node_name(call["node"]))
                 )
             case "cordon" | "uncordon":
-                return made.Cordon(binding.map_node_name(call["node"]), call.verb == "cordon")
+                return steps.Cordon(binding.map_node_name(call["node"]), call.verb == "cordon")
             case "pod" | "unready" | "leave":
                 node, address = self._name_and_address(binding.pod_node(call["pod"]))
                 if call.verb == "leave":
                     self._kicked[Database(call["db"])] = address
-                    return made.Leave(Database(call["db"]), node, address)
-                return made.DeletePod(node, address) if call.verb == "pod" else made.AwaitNotReady(node)
+                    return steps.Leave(Database(call["db"]), node, address)
+                return steps.DeletePod(node, address) if call.verb == "pod" else steps.AwaitNotReady(node)
             case "removed":
                 return self._convert_wait_for_removal(call)
             case "rm" | "rmfile":
                 return self._convert_file_removal(call)
             case "list" | "backup":
-                return made.ListPods() if call.verb == "list" else made.Backup(Database(call["db"]))
+                return steps.ListPods() if call.verb == "list" else steps.Backup(Database(call["db"]))
             case "sleep":
-                return made.Sleep(float(call["seconds"]) * _UNITS[call["unit"]])
+                return steps.Sleep(float(call["seconds"]) * _UNITS[call["unit"]])
         return self._convert_workload_command(call)
 
     def _convert_status_query(self, call: RunbookCommand) -> Step:
@@ -158,15 +158,15 @@ class _StepConverter:
         ):
             self._healthy.add(database)
             if len(self._healthy) == len(Database):
-                return made.AwaitInOrder((self._binding.node.address,) if self._section.verb != PlanVerb.ADD else ())
+                return steps.AwaitInOrder((self._binding.node.address,) if self._section.verb != PlanVerb.ADD else ())
         if verb in ("healthy", "answers"):
-            return made.CheckStatus(database)
+            return steps.CheckStatus(database)
         if verb in ("gone", "joined"):
-            kind = made.ConfirmKicked if verb == "gone" else made.ConfirmJoined
+            kind = steps.ConfirmKicked if verb == "gone" else steps.ConfirmJoined
             return kind(database, self._binding.map_server(database, server_id))
         if call.seen and database in self._kicked:
-            return made.ConfirmKicked(database, self._kicked[database])
-        return made.ShowStatus(database) if self._kicks or not call.seen else made.CheckStatus(database)
+            return steps.ConfirmKicked(database, self._kicked[database])
+        return steps.ShowStatus(database) if self._kicks or not call.seen else steps.CheckStatus(database)
 
     def _convert_wait_for_removal(self, call: RunbookCommand) -> Step:
         """Convert ``ovsdb-client wait ... removed``, which confirms a removal only if it runs on the departing server.
@@ -176,7 +176,7 @@ class _StepConverter:
         database = Database(call["db"])
         node = self._binding.pod_node(call["pod"]) if call["pod"] else self._binding.node.name
         address = self._name_and_address(node)[1]
-        return made.ConfirmKicked(database, address) if self._kicked.get(database) == address else made.ListPods()
+        return steps.ConfirmKicked(database, address) if self._kicked.get(database) == address else steps.ListPods()
 
     def _convert_file_removal(self, call: RunbookCommand) -> Step:
         """Convert a file or directory removal to a step. Raise :class:`Unplaced` if its machine is unknown."""
@@ -188,9 +188,9 @@ class _StepConverter:
             raise Unplaced
         node = self._binding.pod_node(call["pod"]) if call["pod"] else self._binding.map_node_name(call["node"])
         if file:
-            return made.RemoveFile(node, directory, file)
+            return steps.RemoveFile(node, directory, file)
         mentions_files = any(database.file in call.prose for database in Database)
-        return (made.CheckDirectory if call.seen and mentions_files else made.RemoveDirectory)(node, directory)
+        return (steps.CheckDirectory if call.seen and mentions_files else steps.RemoveDirectory)(node, directory)
 
     def _name_and_address(self, name: str) -> tuple[str, str]:
         """Return a node's name and address."""
@@ -202,13 +202,13 @@ class _StepConverter:
         if call.verb == "delete":
             if call["app"] not in {workload.app for workload in self._binding.view.workloads}:
                 raise Unbound(f"the app label of a Kube-OVN workload instead of {call['app']}")
-            return made.DeletePods(call["app"])
+            return steps.DeletePods(call["app"])
         joins = self._section.verb == PlanVerb.ADD
         if call.verb == "chart":
             if call.upgrade is None or self._upgrade is None:
                 raise Unbound(f"a command that Helm accepts; {call['fix']}", f"Helm fails with: {call['error']}")
             members = ",".join(self._upgrade.addresses)
-            return made.UpgradeChart(self._binding.map_address_list(members, joins) if members else ())
+            return steps.UpgradeChart(self._binding.map_address_list(members, joins) if members else ())
         kind = "DaemonSet" if call["kind"].startswith(("daemon", "ds")) else "Deployment"
         name = call["name"]
         workload = self._binding.view.workload(name)
@@ -218,7 +218,7 @@ class _StepConverter:
         restarts = name == CENTRAL
         match call.verb:
             case "scale":
-                return made.Scale(name, self._map_replica_count(call["count"]))
+                return steps.Scale(name, self._map_replica_count(call["count"]))
             case "env":
                 addresses = self._binding.map_address_list(call["value"], joins)
                 if call["variable"] not in workload.env:
@@ -226,15 +226,15 @@ class _StepConverter:
                 if call["container"] not in ("", "*", main := find_main_container(self._binding.view, name)):
                     fails = "kubectl only prints a warning, or changes a container that does not use the addresses"
                     raise Unbound(f"the container {main} instead of {call['container']}", fails)
-                step = made.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
+                step = steps.SetEnv(kind, name, call["variable"], addresses, restarts_members=restarts)
                 return replace(step, all_containers=call["container"] != main)
             case "rollout":
-                return made.RolloutStatus(kind, name, restarts_members=restarts)
+                return steps.RolloutStatus(kind, name, restarts_members=restarts)
             case "restart":
-                return made.RestartRollout(kind, name, restarts_members=restarts)
+                return steps.RestartRollout(kind, name, restarts_members=restarts)
             case "pause":
-                return made.PauseRollout(name)
-        return made.ResumeRollout(name)
+                return steps.PauseRollout(name)
+        return steps.ResumeRollout(name)
 
     def _map_replica_count(self, text: str) -> int:
         """Translate the runbook's replica count ``text`` to the target cluster.

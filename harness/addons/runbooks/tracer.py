@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from harness import executors
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
 from harness.addons.cmdline.normalize import normalize_command, split_by_target
 from harness.addons.cmdline.read_only import is_filter, is_irrelevant_command
@@ -25,11 +25,11 @@ from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.nodes.backends import prepare
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import CONTAINER_DB_DIRECTORY, DEFAULT_VARIABLES, HOME, NODE_PROGRAMS
-from harness.addons.lab.shell import interpreter as console
+from harness.addons.lab.shell import interpreter
 from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.filesystem import FileTree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Shell, ShellProgram, Unknown
-from harness.addons.runbooks import command_table as commands
+from harness.addons.runbooks import command_table
 from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import (
     DATABASE_FILE_NAMES,
@@ -86,7 +86,7 @@ _HARMLESS_PATH = re.compile(
 
 def _is_ignored(words: list[str]) -> bool:
     """Check whether a command is irrelevant to the procedure. Lint must know about backups and confirmations."""
-    parsed = commands.parse_command(words, 0, "") if "ovsdb-client" in words else ""
+    parsed = command_table.parse_command(words, 0, "") if "ovsdb-client" in words else ""
     is_step = isinstance(parsed, RunbookCommand) and parsed.verb in ("backup", "removed")
     return not is_step and (is_irrelevant_command(words) or is_filter(words))
 
@@ -171,7 +171,7 @@ class CommandTracer(RunbookInterpreter):
     def missing(self, shell: Shell, name: str) -> str:
         return DEFAULT_VARIABLES.get(name) or self.placeholder(name)
 
-    async def react_to_result(self, call: console.ProgramCall, program: ShellProgram | None, code: int) -> None:
+    async def react_to_result(self, call: interpreter.ProgramCall, program: ShellProgram | None, code: int) -> None:
         """Do nothing. The operator's checks are added later, when the recorded commands are converted to steps."""
 
     async def run_part(self, part: SourceCommand | Heading) -> None:
@@ -240,11 +240,15 @@ class CommandTracer(RunbookInterpreter):
         frames = [candidate for candidate in shell.frames if candidate.file == self.file and candidate.line]
         candidates = frames[:1] + [candidate for candidate in frames[1:] if candidate.node.type == "command"]
         frame = next(
-            (candidate for candidate in candidates if not re.search(r"\$\{?[@*]", grammar.node_source(candidate.node))),
+            (
+                candidate
+                for candidate in candidates
+                if not re.search(r"\$\{?[@*]", bash_grammar.node_source(candidate.node))
+            ),
             candidates and candidates[-1],
         )
         return (
-            (frame.line, decode_placeholders(grammar.node_source(frame.node)))
+            (frame.line, decode_placeholders(bash_grammar.node_source(frame.node)))
             if frame
             else (self._part.line, self._part.text)
         )
@@ -268,12 +272,12 @@ class CommandTracer(RunbookInterpreter):
     def _has_node(self, node: str) -> bool:
         return bool(self.cluster.machines.find_by_name(node) or self.cluster.machines.find_by_address(node))
 
-    async def call(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
+    async def call(self, call: interpreter.ProgramCall, program: ShellProgram | None) -> int:
         code = await super().call(call, program)
         # Unsupported commands are assumed to succeed, but a loop over options ends only when getopts fails.
         return 1 if call.name == "getopts" else code
 
-    async def run(self, call: console.ProgramCall, program: ShellProgram | None) -> int:
+    async def run(self, call: interpreter.ProgramCall, program: ShellProgram | None) -> int:
         if call.name == "kubectl-ko" and program is self.clients["kubectl-ko"]:  # The rules only know `kubectl ko`.
             return await self.run(replace(call, name="kubectl", words=["ko", *call.words]), self.clients["kubectl"])
         if call.name == "kubectl" and call.words[:2] == ["ovnswap", "apply"]:
@@ -329,7 +333,7 @@ class CommandTracer(RunbookInterpreter):
         finally:
             self._muted = False
 
-    def _normalize_call(self, call: console.ProgramCall) -> list[list[str]]:
+    def _normalize_call(self, call: interpreter.ProgramCall) -> list[list[str]]:
         """Rewrite a command as the operator would run it from the workstation, for example with ``ssh NODE`` in front.
 
         Return one command for each machine and each affected path. Commands that cannot affect the cluster are dropped.
@@ -342,7 +346,7 @@ class CommandTracer(RunbookInterpreter):
         if call.name in ("kubectl", "helm", "sleep"):
             return [words]
         locations, in_pod = [[decode_placeholders(word) for word in call.shell.place]], self.locations[-1][1]
-        conditions = (NODE_CONDITION.search(grammar.node_source(entry.node)[:99]) for entry in call.shell.frames)
+        conditions = (NODE_CONDITION.search(bash_grammar.node_source(entry.node)[:99]) for entry in call.shell.frames)
         if machine := next(filter(None, conditions), None):
             locations = [["ssh", machine[1]]]
         elif not call.shell.place and self.locations[-1][0]:
@@ -372,7 +376,7 @@ class CommandTracer(RunbookInterpreter):
         relevant = [
             entry
             for entry, harms in zip(per_path, harmful, strict=True)
-            if harms or commands.installs_database_file(entry)
+            if harms or command_table.installs_database_file(entry)
         ]
         return [[*location, *entry] for location in locations for entry in relevant]
 
@@ -408,10 +412,10 @@ class CommandTracer(RunbookInterpreter):
             words.append(f"<POD@{self._picked}>" if "pod" in missing_argument[1] else self._picked)
         return split_by_target(words)
 
-    def _hear(self, call: console.ProgramCall, words: list[str], *, quiet: bool = False) -> bool:
+    def _hear(self, call: interpreter.ProgramCall, words: list[str], *, quiet: bool = False) -> bool:
         """Record a command unless a loop repeats it. Return whether it changes the cluster."""
         shell, (line, text) = call.shell, self._current_line(call.shell)
-        parsed = commands.parse_command(words, line, text, self._part.prose, shell=shell)
+        parsed = command_table.parse_command(words, line, text, self._part.prose, shell=shell)
         verb = "list" if quiet else parsed.verb if isinstance(parsed, RunbookCommand) else ""
         changes = verb not in (*READ_ONLY_VERBS, "sleep", "rollout", "unready", "removed")
         lines = tuple(frame.line for frame in shell.frames)

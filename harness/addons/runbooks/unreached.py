@@ -17,7 +17,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.source_file import (
     MAX_LINE_BYTES,
@@ -212,8 +212,8 @@ def _scan_shell_scripts(content: str, called: Mapping[str, str]) -> Iterator[Cha
         is_script = interpreter_command(Path(name), text)[:1] in (["bash"], ["sh"])
         if name and not (is_script and mentions[Path(name).name]):
             continue
-        for node in _walk_commands(grammar.parse(encode_placeholders(text)).root_node, mentions):
-            source = grammar.node_source(node)
+        for node in _walk_commands(bash_grammar.parse(encode_placeholders(text)).root_node, mentions):
+            source = bash_grammar.node_source(node)
             only_prints = _PRINTS.match(source) and not _overwrites_database(node)
             if effects := frozenset() if only_prints else find_effects(_expand(source, variables)):
                 lines = range(node.start_point.row + 1, node.end_point.row + 2)
@@ -226,7 +226,7 @@ def _walk_commands(root: Node, mentions: Mapping[str, int]) -> Iterator[Node]:
     while nodes:
         node = nodes.pop()
         name, body = node.child_by_field_name("name"), node.child_by_field_name("body")
-        if node.type == "function_definition" and name is not None and mentions[grammar.node_source(name)] == 1:
+        if node.type == "function_definition" and name is not None and mentions[bash_grammar.node_source(name)] == 1:
             continue
         has_heredoc = any(child.type == "heredoc_redirect" for child in node.children)
         is_remote_script = has_heredoc and body is not None and re.search(r"\b(?:ssh|(?:ba)?sh)\b", _source(body))
@@ -241,7 +241,7 @@ def _overwrites_database(node: Node) -> bool:
 
 
 def _source(node: Node) -> str:
-    return grammar.node_source(node)[:MAX_LINE_BYTES]
+    return bash_grammar.node_source(node)[:MAX_LINE_BYTES]
 
 
 def _join_continued_lines(content: str, continues: str) -> Iterator[tuple[range, str]]:

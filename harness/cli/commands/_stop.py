@@ -11,8 +11,7 @@ from functools import partial
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig as cluster
-from harness.cli.inputs import snapshot
+from harness.cli.inputs import kubeconfig, snapshot
 from harness.cli.inputs._paths import has_path_syntax, select_input_paths, suggesting_path
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options._acceptance import accept_option
@@ -196,7 +195,7 @@ def _limit_to_input(checks: list[Check], found: snapshot.ClusterSnapshot) -> lis
 
 
 def _check_cluster(source: ClusterSource, request: StopRequest) -> _Answer:
-    with cluster.open_cluster(source.options) as executor:
+    with kubeconfig.open_cluster(source.options) as executor:
         return _Answer(check_cluster_stop(executor, request))
 
 
@@ -204,7 +203,7 @@ def _prepare_cluster(source: ClusterSource, request: StopRequest, hold_seconds: 
     def report_wait(seconds: float) -> None:
         print_message(f"[{seconds:6.1f} s] waiting for the checks of the members and for the leadership transfers")
 
-    with cluster.open_cluster(source.options, modifies_cluster=True) as executor, Heartbeat(report_wait):
+    with kubeconfig.open_cluster(source.options, modifies_cluster=True) as executor, Heartbeat(report_wait):
         return _Answer(prepare_cluster_stop(executor, request, hold_seconds))
 
 
@@ -223,7 +222,7 @@ def _poll_cluster(attempt: Callable[[], _Answer], wait: float) -> _Answer:
 
 
 def _poll_lab(source: ClusterSource, request: StopRequest, wait: float, *, prepare: bool) -> _Answer:
-    from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
+    from harness.cli.inputs import new_cluster  # Imported lazily because it loads the simulator.
 
     def attempt() -> _Answer:
         view, accept_stall = lab.view(), request.accept_stall
@@ -238,7 +237,7 @@ def _poll_lab(source: ClusterSource, request: StopRequest, wait: float, *, prepa
             checks = prepare_stop(lab, request.names, accept_stall=accept_stall)
         return _Answer(checks, [f"input:   {source.describe()}"])
 
-    with labs.open_lab(source) as lab:
+    with new_cluster.open_lab(source) as lab:
         return _poll(attempt, wait, lab.now, lab.sleep)
 
 

@@ -7,7 +7,7 @@ import click
 from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.commands.resume import cluster_run_options
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import acceptance_options
 from harness.cli.options.procedure import continue_with_option
@@ -30,7 +30,7 @@ def abort(
     If the run is still in progress, on any machine, it is asked to stop. If it was interrupted, abort runs the steps up
     to the next safe point. To finish an interrupted rollback, rerun the same command.
     """
-    target = cluster.cluster_ref(ClusterOptions.from_params(context.params))
+    target = kubeconfig.cluster_ref(ClusterOptions.from_params(context.params))
     if request_stop(
         target, print_message, back=back
     ):  # Request the stop before validating the output options, so that an invalid path cannot prevent it.

@@ -7,13 +7,10 @@ from functools import partial
 
 import click
 
-from harness.cli import change_output
-from harness.cli import suggestions as same_cluster
+from harness.cli import change_output, suggestions
 from harness.cli.change_output import confirm_step, print_result, report_outcome, terminal_callbacks
 from harness.cli.commands._stop import apply_stop
-from harness.cli.inputs import kubeconfig as cluster
-from harness.cli.inputs import new_cluster as labs
-from harness.cli.inputs import snapshot
+from harness.cli.inputs import kubeconfig, new_cluster, snapshot
 from harness.cli.inputs._default_releases import with_recorded_releases
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.lab_spec import build_lab_spec
@@ -80,7 +77,7 @@ def _apply(
             todo="use --backend kube without files",
         )
     if source.is_cluster:
-        target, callbacks = cluster.cluster_ref(source.options), terminal_callbacks(parsed_options)
+        target, callbacks = kubeconfig.cluster_ref(source.options), terminal_callbacks(parsed_options)
         operation = (
             apply_unattended
             if unattended
@@ -99,7 +96,7 @@ def _apply(
     journal_path = settings.journal_path
     with closing(RunJournal(journal_path, print_message)) as journal:
         print_message(f"on: {description}; the lab is temporary, so no confirmation is needed")
-        with labs.open_lab(source, spec) as executor:
+        with new_cluster.open_lab(source, spec) as executor:
             request = with_comparison(request, executor)
             try:
                 current_plan = replan(
@@ -109,7 +106,7 @@ def _apply(
                 if source.unnamed:
                     stale.todo = (
                         "specify the cluster that the plan was created for: "
-                        f"{same_cluster.current_command_with('cluster.txt')}"
+                        f"{suggestions.current_command_with('cluster.txt')}"
                     )
                 raise
             for line in check_lines(current_plan.checks):
@@ -124,7 +121,7 @@ def _apply(
             reporter = change_output.create_reporter(current_plan, control, view, journal_path)
             outcome = run(lab, current_plan, journal, reporter, parsed_options.pace, control)
     if isinstance(error := outcome.error, StepFailed | Inconclusive | Interrupted | StoppedSafe):
-        same_cluster.set_current_cluster(same_cluster.real_cluster_arguments(ClusterOptions(kube_context="NAME")))
+        suggestions.set_current_cluster(suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME")))
         error.todo = f"the lab was removed; on a real cluster: {error.todo}" if error.todo else "the lab was removed"
     print_message(f"journal: {journal_path}")
     report_outcome(context, outcome, parsed_options)

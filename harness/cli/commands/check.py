@@ -10,7 +10,7 @@ import click
 
 from harness.cli.change_output import read_receipt
 from harness.cli.commands._stop import check_stop
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
@@ -32,8 +32,7 @@ from harness.operations.history import inspect_cluster
 from harness.operations.replan import rehearsal_advice, replan, require_rehearsal
 from harness.procedures._notes.installer import find_tool_to_suspend
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import stale_input as between
-from harness.procedures.diagnosis.conditions import storage
+from harness.procedures.diagnosis.conditions import stale_input, storage
 from harness.procedures.plan import Plan
 from harness.procedures.planning._step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
@@ -93,7 +92,7 @@ def _check(
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
     source.require_cluster()
     if source.is_cluster:
-        with cluster.open_cluster(source.options) as executor:
+        with kubeconfig.open_cluster(source.options) as executor:
             checks = _check_permissions_and_lock(executor)
             view, files = inspect_cluster(executor, source.options.accepted)
             view = executor.verify_files(view)
@@ -166,7 +165,7 @@ def _read_notes(plan: Plan | PlanStale) -> tuple[str, ...]:
 def _format_conditions(view: ClusterView, checks: list[Check], notes: tuple[str, ...]) -> str:
     """Return the "if" clauses that follow the verdict GO, or "" if it is unconditional."""
     conditions = ["if every server's storage is healthy"] if storage.detect_unqueried_storage.detect(view) else []
-    if between.detect_unrecognized_input.detect(view):
+    if stale_input.detect_unrecognized_input.detect(view):
         conditions.append("if the unrecognized input line is harmless")
     conditions += go_conditions(checks)
     if tool := find_tool_to_suspend(view, notes):

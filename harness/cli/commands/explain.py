@@ -19,7 +19,7 @@ from harness.cli.options.common import output_options
 from harness.cli.output import check_writable, write
 from harness.errors import BadInput
 from harness.procedures.plan import API_VERSION
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report._details import format_details, load_details, remove_links
 from harness.report.wrapping import wrap_text
 from harness.util.shipped import document_sections
@@ -90,8 +90,8 @@ def other_explanations() -> list[Explanation]:
     These are the terms and checks of ``words.txt``, lint rules, safety rules, properties, faults and steps. They are
     loaded only when an ID is requested.
     """
-    from harness.invariants import CATALOGUE as PROPERTIES
-    from harness.procedures.safety_rules import RULES as SAFETY_RULES
+    from harness.invariants import CATALOGUE
+    from harness.procedures.safety_rules import RULES
     from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
@@ -100,10 +100,10 @@ def other_explanations() -> list[Explanation]:
     entries = [
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
         *(_explain_lint_rule(name, paragraphs) for name, paragraphs in rules.items()),
-        *map(_explain_safety_rule, SAFETY_RULES),
-        *map(_explain_property, PROPERTIES),
+        *map(_explain_safety_rule, RULES),
+        *map(_explain_property, CATALOGUE),
         *(replace(fault, title=f"injected fault: {fault.title}") for fault in _list_faults()),
-        *(_explain_step(step, SAFETY_RULES) for step in steps),
+        *(_explain_step(step, RULES) for step in steps),
     ]
     return [_add_details(entry) for entry in entries]
 
@@ -204,7 +204,7 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
             | {"details": item.details}
             for item in entries
         ]
-        write(data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
+        write(json_data.dump({"apiVersion": API_VERSION, "kind": "Conditions", "items": items}), path)
     elif name is None or name in _LISTS:
         width = max(len(entry.id) for entry in entries)
         write("\n".join(f"{entry.id.ljust(width)}  {entry.title}" for entry in entries), path)

@@ -42,7 +42,7 @@ from harness.addons.gate.subject import (
 )
 from harness.addons.lab._stubs import Stub, use_stubs
 from harness.addons.pasted.collect import is_cluster_file
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
@@ -74,7 +74,7 @@ from harness.errors import BadInput, ExitCode
 from harness.operations.settings import state_directory
 from harness.rehearsal.dask_workers import connect_workers
 from harness.rehearsal.faults.catalogue import get_fault
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report.page import render
 from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
@@ -447,7 +447,7 @@ def _approve(
 
 def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[[str], GateOptions]) -> ExitCode:
     """Implement ``--as-is``: run the scripts without analyzing them first."""
-    from harness.addons.gate import script_campaign as as_is
+    from harness.addons.gate import script_campaign
 
     options.reject_options(
         "--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget", *_SELECTION_OPTIONS
@@ -459,11 +459,11 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[
     if missing := [name for name in subjects if not Path(name).is_file()]:
         raise BadInput(f"script {missing[0]!r} not found", todo="pass the path of a shell or Python script")
     budget = options.budget_seconds()
-    results: dict[str, as_is.ScriptResults] = {}
+    results: dict[str, script_campaign.ScriptResults] = {}
     for name in subjects:
         own = resolve(name)
         with use_stubs(load_stubs(own.stub, [name])):
-            case = as_is.build_script_case(
+            case = script_campaign.build_script_case(
                 Path(name),
                 own.program_lab,
                 None,
@@ -472,14 +472,22 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[
                 is_size_stated=bool(own.members),
                 new_nodes=own.new_nodes,
             )
-            script, case = as_is.Script(Path(name), own.arguments), replace(case, max_stall=own.max_stall)
-            results[name] = as_is.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)
+            script, case = script_campaign.Script(Path(name), own.arguments), replace(case, max_stall=own.max_stall)
+            results[name] = script_campaign.rehearse_script(
+                script, case, options.runs, budget, options.jobs, print_message
+            )
         if results[name].stopped:
             break
     if options.form == "json":
-        write(data.dump({"scripts": [as_is.script_results_data(*item) for item in results.items()]}), options.path)
+        write(
+            json_data.dump({"scripts": [script_campaign.script_results_data(*item) for item in results.items()]}),
+            options.path,
+        )
     else:
-        write("\n".join(line for item in results.items() for line in as_is.format_script_results(*item)), options.path)
+        write(
+            "\n".join(line for item in results.items() for line in script_campaign.format_script_results(*item)),
+            options.path,
+        )
     return program_result.overall_exit_code(
         apply_min_coverage(result.exit_code, result.coverage_level, options.at_least) for result in results.values()
     )
@@ -494,7 +502,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
-    from harness.addons.controllers import campaign as controllers
+    from harness.addons.controllers import campaign
     from harness.addons.controllers.single_run import Controller
     from harness.cli.controller_gate import run_controller_gate
 
@@ -507,7 +515,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     option_values += [("from", name) for name in gate_options.froms]
     options = [word for name, value in option_values if value for word in (f"--{name.replace('_', '-')}", str(value))]
     logs = gate_options.report or state_directory() / f"gate-{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
-    trial = controllers.CampaignSettings(
+    trial = campaign.CampaignSettings(
         spec, gate_options.runs, gate_options.fault, budget, gate_options.jobs, options, logs
     )
     result = run_controller_gate(controller, events, trial)
@@ -545,7 +553,7 @@ def _is_cluster_input(name: str, *, first: bool) -> bool:
 
     try:
         gather_facts([Text(name, content.decode(errors="replace"))])
-        return not runbook.infer_clusters(content, name)
+        return not reader.infer_clusters(content, name)
     except BadInput:
         return False
 
@@ -579,7 +587,7 @@ def run_mutation_tests(
             if stop.signal_received:
                 break
     write(
-        data.dump(mutants_data(scores)) if options.form == "json" else "\n".join(format_mutation_scores(scores)),
+        json_data.dump(mutants_data(scores)) if options.form == "json" else "\n".join(format_mutation_scores(scores)),
         options.path,
     )
     if stop.signal_received:
@@ -624,9 +632,9 @@ def _score_mutants(
 
     print_message(f"testing mutants of {subject.label}")
     if subject.procedure == ProcedureName.SCRIPT:
-        from harness.addons.gate.mutation import scripts as program_mutants
+        from harness.addons.gate.mutation import scripts
 
-        return program_mutants.score_script_mutants(
+        return scripts.score_script_mutants(
             subject, replace(settings, should_stop=stopped), report_progress, print_message
         )
     return scoring.score_plan_mutants(subject, settings, stopped, report_progress, baseline=baseline)
@@ -647,7 +655,7 @@ def _format_results(
                     "verdict": verdicts.get(code, INCONCLUSIVE),
                     "programs": [dict(program.data) for program in program_runs],
                 }
-            return data.dump(result)
+            return json_data.dump(result)
         case "junit":
             return format_junit(
                 results, {program.name: "\n".join(program.lines) if program.code else "" for program in program_runs}

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from dataclasses import replace as replace_fields
 from functools import partial
 from operator import attrgetter
 from pathlib import Path
@@ -13,8 +12,7 @@ from pathlib import Path
 import click
 
 from harness.cli.change_output import terminal_callbacks
-from harness.cli.inputs import kubeconfig as cluster
-from harness.cli.inputs import snapshot
+from harness.cli.inputs import kubeconfig, snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, source_options
@@ -35,7 +33,7 @@ from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
-from harness.operations import apply as operate
+from harness.operations import apply
 from harness.operations._backups.rebuild_progress import add_initial_progress
 from harness.operations._custom.local_commands import allow_commands
 from harness.operations._custom.start_checks import add_start_checks
@@ -97,8 +95,8 @@ def _guide(context: click.Context, request: PlanRequest, plan: Plan | None = Non
     source = ClusterSource.from_context(context)
     source.require_cluster()
     if source.is_cluster:
-        with operate.lock_cluster(
-            cluster.cluster_ref(source.options), parsed_options.settings("kube"), terminal_callbacks(parsed_options)
+        with apply.lock_cluster(
+            kubeconfig.cluster_ref(source.options), parsed_options.settings("kube"), terminal_callbacks(parsed_options)
         ) as locked:
             executor = locked.executor
             executor.verify_files(executor.view())  # Later views include the damage that this finds.
@@ -116,7 +114,7 @@ def _guide(context: click.Context, request: PlanRequest, plan: Plan | None = Non
 
     def read(path: str) -> None:
         nonlocal current
-        current = snapshot.read(replace_fields(source, files=(path,), backend=None))
+        current = snapshot.read(replace(source, files=(path,), backend=None))
 
     _Walkthrough(request, plan, read_cluster, load_file=read).run(parsed_options)
 
@@ -132,7 +130,7 @@ class _Walkthrough:
     request: PlanRequest
     saved: Plan | None
     read_cluster: ClusterReader
-    locked: operate.LockedCluster | None = None
+    locked: apply.LockedCluster | None = None
     load_file: Callable[[str], None] | None = None
     probe_ports: Callable[[ClusterView], Sequence[PortProbe]] = attrgetter("port_probes")
 
@@ -140,7 +138,7 @@ class _Walkthrough:
         """Guide the operator until the last step is done or the operator quits."""
         view, files = self.read_cluster()
         if self.locked is not None:
-            view = replace_fields(view, unfinished_run=unfinished(self.locked.lock.runs))
+            view = replace(view, unfinished_run=unfinished(self.locked.lock.runs))
             self.request = with_pending_steps(self.request, self.locked.lock.runs, print_message)
         else:  # A file does not show which of the author's own steps have run.
             self.request = replace(self.request, pending=PendingSteps(is_known=False))
@@ -219,7 +217,7 @@ class _Walkthrough:
                 state, message = (DONE, "") if done else (STOPPED, "the operator quit the guide")
                 if done and (error := own_steps.check_end(self.locked.executor.view())):
                     state, message = STOPPED, error.seen
-                ended = replace_fields(record, state=state, ended=utc_now(), step=step_label, safe=safe, said=message)
+                ended = replace(record, state=state, ended=utc_now(), step=step_label, safe=safe, said=message)
                 lock.save_record(own_steps.update(ended))
         if error is not None:
             raise error

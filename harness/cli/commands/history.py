@@ -9,7 +9,7 @@ import click
 
 from harness.cli._protected_files import check_different_files
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import FILE, cluster_options, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, print_message, write
@@ -18,7 +18,7 @@ from harness.operations import connection
 from harness.operations.history import last_record, read_events
 from harness.operations.settings import state_directory
 from harness.procedures.plan import API_VERSION
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report.page import render
 from harness.report.run_history import is_lab_run, past_run_lines, past_run_page
 from harness.report.text import align_columns
@@ -70,7 +70,7 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
         if report is not None:
             write(render(past_run_page(events, journal_file)), report)
         if form == "json":
-            write(data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
+            write(json_data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
         else:
             write("\n".join(past_run_lines(events)), path)
 
@@ -84,11 +84,13 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
             if (record := last_record(read(journal)[0], journal, UNKNOWN_RUN_DEFAULTS)) is not None:
                 runs_by_id[record.run_id] = record
     if options.kube_context:
-        with cluster.open_cluster(options) as executor:
+        with kubeconfig.open_cluster(options) as executor:
             runs_by_id |= {entry.run_id: entry for entry in connection.read_lock(executor)[1]}
     records = sorted(runs_by_id.values(), key=lambda record: record.began or record.run_id)[-MAX_LISTED_RUNS:]
     if output_format == "json":
-        write(data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path)
+        write(
+            json_data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path
+        )
     elif records:
         head, *rows = align_columns(
             (COLUMN_TITLES, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records))

@@ -125,7 +125,7 @@ def lab(
     if context.invoked_subcommand is not None:
         return
     with block_signals():
-        from harness.cli.inputs import new_cluster as labs
+        from harness.cli.inputs import new_cluster
         from harness.cli.inputs._default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
         from harness.cli.inputs.lab_spec import build_lab_spec
@@ -166,7 +166,7 @@ def lab(
     description = source.describe()
     if game_day is not None:
         description = f"{description.removesuffix(NO_SEED_DESCRIPTION)}game day (a random fault will be injected)"
-    with labs.open_lab(source, spec) as cluster:
+    with new_cluster.open_lab(source, spec) as cluster:
         code, is_healthy = _run_practice_session(
             cluster, description, command, speed, game_day, report, shlex.join(replay_command)
         )
@@ -178,11 +178,11 @@ def lab(
 def status(watch: bool) -> None:
     """Show the running lab's members, fault tolerance and client writes."""
     with block_signals():
-        from harness.addons.lab import client as remote
-    folder = remote.find_running_lab(os.environ)
+        from harness.addons.lab import client as lab_client
+    folder = lab_client.find_running_lab(os.environ)
 
     def fetch_status() -> list[str]:
-        return list(remote.send_request(folder, "status", {})["lines"])
+        return list(lab_client.send_request(folder, "status", {})["lines"])
 
     if not watch:
         write("\n".join(fetch_status()), None)
@@ -221,9 +221,9 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
     given nodes.
     """
     with block_signals():
-        from harness.addons.lab import client as remote
+        from harness.addons.lab import client
     request = {"fault": LAB_FAULT_ALIASES.get(kind, kind), "nodes": nodes}
-    changed = remote.send_request(remote.find_running_lab(os.environ), "fault", request)["changed"]
+    changed = client.send_request(client.find_running_lab(os.environ), "fault", request)["changed"]
     print_message(
         f"done: {' '.join((kind, *nodes))}"
         if changed
@@ -242,17 +242,16 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
     event runs in the background, in cluster time. Without NAME, this lists the available events.
     """
     with block_signals():
-        from harness.addons.lab import client as remote
-        from harness.addons.lab import machine_events as infrastructure
-    path = file or infrastructure.BUILTIN_EVENTS
+        from harness.addons.lab import client, machine_events
+    path = file or machine_events.BUILTIN_EVENTS
     text = TextFiles().read(str(path), "--from")
-    events = infrastructure.parse_events(text, path.name)
+    events = machine_events.parse_events(text, path.name)
     if name is None and not wait:
         write("\n".join(f"{event_name:12} {definition.says}" for event_name, definition in events.items()), None)
         return
-    folder = remote.find_running_lab(os.environ)
+    folder = client.find_running_lab(os.environ)
     request = {"name": name or "", "text": text, "source": path.name}
-    response, printed = remote.send_request(folder, "event", request), 0
+    response, printed = client.send_request(folder, "event", request), 0
     while True:
         for line in response["lines"]:
             print_message(line)
@@ -260,7 +259,7 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
         if response["over"] or not wait:
             return
         time.sleep(POLL_INTERVAL)
-        response = remote.send_request(folder, "event", {"since": printed})
+        response = client.send_request(folder, "event", {"since": printed})
 
 
 def _build_replay_command(context: click.Context, source: ClusterSource, spec: ClusterSpec) -> list[str]:
@@ -292,15 +291,13 @@ def _run_practice_session(
     Return the command's exit code and whether the cluster is healthy at the end.
     """
     with block_signals():
-        from harness.addons.lab import practice
-        from harness.addons.lab import practice_report as verdict
-        from harness.addons.lab import workspace as surroundings
+        from harness.addons.lab import practice, practice_report, workspace
         from harness.addons.lab.protocols import LabCluster
         from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
         from harness.report.page import render
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     practice.prepare(lab)
-    with closing(ApiServer(lab, speed)) as server, surroundings.state_directory(server) as folder:
+    with closing(ApiServer(lab, speed)) as server, workspace.state_directory(server) as folder:
         session = server.call_between_requests(lambda: practice.PracticeSession(lab, server.clock))
         server.lab_endpoints |= {
             "status": session.status,
@@ -315,12 +312,12 @@ def _run_practice_session(
         variables = {"BACKEND": "kube", "CONTEXT": KUBECONFIG_NAME, "KUBECONFIG": "", "NAMESPACE": ""}
         # An exported script accepts the cluster in OVNSWAP_LAB_UID, even if its plan is for another cluster.
         variables["ALLOW_CLUSTER"] = variables["LAB_UID"] = server.cluster_uid()
-        environment = surroundings.build_environment(folder, speed, os.environ)
+        environment = workspace.build_environment(folder, speed, os.environ)
         environment |= {f"OVNSWAP_{name}": value for name, value in variables.items()}
         code = _run(command or _shell_command(folder, environment), environment)
         command_lines = [
-            verdict.timed_command(server.cluster_time(entry.at), entry.words)
-            for entry in surroundings.read_command_log(folder)
+            practice_report.timed_command(server.cluster_time(entry.at), entry.words)
+            for entry in workspace.read_command_log(folder)
         ]
         changes = server.call_between_requests(lambda: bool(server.requests or lab.fired()))
         server.close()
@@ -330,7 +327,9 @@ def _run_practice_session(
         for request in server.unsupported_requests:
             print_message(f"  {request}")
     if changes or not command:
-        for text in verdict.summary_lines(result, command_lines, verdict.client_changes(server.requests)):
+        for text in practice_report.summary_lines(
+            result, command_lines, practice_report.client_changes(server.requests)
+        ):
             print_message(text)
     if game_day is not None:
         fault_status = (
@@ -341,7 +340,7 @@ def _run_practice_session(
         print_message(f"game day: {session.game_day_fault} {fault_status}; to replay: {replay_command}")
     if report is not None:
         try:
-            write(render(verdict.build_report(result, command_lines, description, replay_command)), report)
+            write(render(practice_report.build_report(result, command_lines, description, replay_command)), report)
         except BadInput as error:
             print_message(f"note: {error.seen}")
     return code, result.recording.verdict == "done"

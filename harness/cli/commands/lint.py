@@ -12,12 +12,11 @@ from harness import executors
 from harness.addons.gate._not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
 from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate.subject import Subject, plan_to_runbook, translate_plan
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
-from harness.addons.runbooks.formats import exported_plans as plan_export
-from harness.addons.runbooks.formats import program_files, source_file
+from harness.addons.runbooks.formats import exported_plans, program_files, source_file
 from harness.addons.runbooks.lint import ERROR, LintFinding, report
-from harness.addons.runbooks.lint import lint as judge
+from harness.addons.runbooks.lint import lint as runbook_lint
 from harness.addons.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
 from harness.addons.runbooks.reader import Runbook
 from harness.cli.inputs import programs
@@ -35,7 +34,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
 from harness.procedures.plan import is_python_procedure
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.util.tagged_text import has_tag
 
 
@@ -49,16 +48,16 @@ def _read_procedures(
     suitable node.
     """
     text = source_file.decode(content, name)
-    export = plan_export.read_export(text, None) if lab else None
+    export = exported_plans.read_export(text, None) if lab else None
     if export is None:
-        return runbook.read_runbook(content, name, view, node, verb=verb)
+        return reader.read_runbook(content, name, view, node, verb=verb)
     plan, lines, unclear = export
     candidates = [
         candidate.name for candidate in view.nodes if (candidate in view.labelled()) is not (plan.verb == PlanVerb.ADD)
     ]
     node = node or (plan.target.node if view.node(plan.target.node) else candidates[-1])
     procedure = plan_to_runbook(translate_plan(plan, view, node), view, name, [line for line, _ in lines])
-    return (replace(procedure, unclear=tuple(unclear), exported_commands=plan_export.list_commands(text)),)
+    return (replace(procedure, unclear=tuple(unclear), exported_commands=exported_plans.list_commands(text)),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,9 +113,9 @@ def lint(context: click.Context, /, **_: object) -> None:
     code = lint_exit_code(findings, strict=options.strict)
     reason = explain_not_simulated(findings) if code is ExitCode.INCONCLUSIVE else ""
     if options.form == "json":
-        text = data.dump(report.lint_report_data(procedures, findings, releases, reason))
+        text = json_data.dump(report.lint_report_data(procedures, findings, releases, reason))
     elif options.form == "sarif":
-        text = data.dump(report.build_sarif(findings))
+        text = json_data.dump(report.build_sarif(findings))
     else:
         text = "\n".join(report.format_lint_report(procedures, findings, releases, reason))
     write(text, options.path)
@@ -139,14 +138,14 @@ def _read_or_run(
         parse_error = error
     procedures, findings = (
         [primary for primary, _ in bound],
-        [finding for primary, view in bound for finding in judge(primary, view)],
+        [finding for primary, view in bound for finding in runbook_lint(primary, view)],
     )
     arguments, primary = context.meta[programs.ARGUMENTS], None
     if parse_error is None:
         unclear = [line.expected for procedure in procedures for line in procedure.unclear if not line.fails]
         should_run = (
             (is_program or _has_only_unknown_commands(procedures, findings))
-            and not plan_export.is_export(content)
+            and not exported_plans.is_export(content)
             and bool(unclear or arguments)
             and not any(has_tag(expected, RunbookProblem.EXECUTION_LIMIT) for expected in unclear)
         )
@@ -197,7 +196,7 @@ def _read_or_run(
 
 def _lint_after_runs(procedure: Runbook, view: ClusterView, run_findings: list[LintFinding]) -> list[LintFinding]:
     """Return the findings of the static rules for a procedure whose fault-free runs reported ``run_findings``."""
-    findings = drop_executed_lines(judge(procedure, view), procedure)
+    findings = drop_executed_lines(runbook_lint(procedure, view), procedure)
     if any(finding.rule in (WILL_FAIL, NOT_TRIED) for finding in run_findings):
         return findings
     return list(downgrade_predictions(findings))
@@ -225,7 +224,7 @@ def _minimal_lab(requested: ClusterSpec, view: ClusterView, text: str) -> Cluste
     ``requested`` is the lab that the command line specifies. If it copies the user's cluster, return it without the
     nodes that are neither members, faulty nor used by the runbook. Otherwise, model the lab on the cluster ``view``.
     """
-    inferred = runbook.spec_from_view(view, text)
+    inferred = reader.spec_from_view(view, text)
     if not requested.nodes:
         return replace(inferred, versions=view.versions, begin=requested.begin)
     kept = {
@@ -246,7 +245,7 @@ def _bind_procedures(
     Unless the user specifies a cluster, this is a lab like the cluster that the procedure was written for.
     """
     file, node, verb, on_lab = options.file, options.node, options.verb, source.backend in executors.LAB_BACKENDS
-    inferred = runbook.infer_clusters(content, file, verb or "") if on_lab and not source.files else []
+    inferred = reader.infer_clusters(content, file, verb or "") if on_lab and not source.files else []
     bound = list[tuple[Runbook, ClusterView]]()
     if inferred and verb is None:
         check_single_procedure(content, file, inferred[0].spec.label[0])
@@ -259,7 +258,7 @@ def _bind_procedures(
         print_message(f"on: {description}; to check against your cluster, see ovnswap collect -h")
         with open_lab(source, spec) as lab:
             view = lab.view()
-        procedures = runbook.read_runbook(
+        procedures = reader.read_runbook(
             content, file, view, node or (target.node if is_inferred else ""), lab=True, verb=target.verb
         )
         bound.append((next(procedure for procedure in procedures if procedure.line == target.line), view))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import combine_options, kubeconfig_options, namespace_option
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import print_message, write
@@ -28,7 +28,7 @@ _options = combine_options(kubeconfig_options, namespace_option)
 @_options
 def show(**values: object) -> None:
     """Show the lock holder: its user, host and current step."""
-    with cluster.open_cluster(ClusterOptions.from_params(values)) as executor:
+    with kubeconfig.open_cluster(ClusterOptions.from_params(values)) as executor:
         holder = connection.read_lock(executor)[0]
     write(holder.describe() if holder is not None else "the cluster is not locked", None)
 
@@ -41,7 +41,7 @@ def release(run_id: str, **values: object) -> None:
 
     If the run is still alive, its next change to the cluster is refused.
     """
-    with cluster.open_cluster(ClusterOptions.from_params(values)) as executor:
+    with kubeconfig.open_cluster(ClusterOptions.from_params(values)) as executor:
         from harness.executors.kube import lease
 
         holder = lease.release(executor.api, executor.installation.namespace, run_id)

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import replace as replace_fields
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import click
 
-from harness.cli import suggestions as same_cluster
+from harness.cli import suggestions
 from harness.cli._restore_exports import check_restore_export
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
@@ -30,7 +30,7 @@ from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report._exports.cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
@@ -87,13 +87,13 @@ def _plan(
     if commands or form in ("sh", "md"):
         check_restore_export(new_plan)
     if source.lab_description:
-        new_plan = replace_fields(new_plan, lab=source.spec().versions)
+        new_plan = replace(new_plan, lab=source.spec().versions)
     else:
         # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
         uid = (source.is_cluster and source.options.allow_cluster) or ""
-        new_plan = replace_fields(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
+        new_plan = replace(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
         if snapshot.view.versions.kube_ovn:  # A rehearsal of the saved plan then uses the cluster's releases.
-            new_plan = replace_fields(new_plan, lab=select_lab_versions(snapshot.view))
+            new_plan = replace(new_plan, lab=select_lab_versions(snapshot.view))
     if source.is_cluster:
         from harness.operations.apply import check_release
 
@@ -101,7 +101,7 @@ def _plan(
     route = "md" if commands and form == FORMATS[0] else form  # A runbook has the same commands.
     times = UNKNOWN_DURATIONS if form == "json" and path is None else _estimate_route(new_plan, snapshot.view, route)
     format_lines = partial(_format_plan, new_plan, snapshot, source, times, commands=commands, details=details)
-    next_commands = [same_cluster.suggest(command, *request.arguments) for command in ("rehearse", "apply")]
+    next_commands = [suggestions.suggest(command, *request.arguments) for command in ("rehearse", "apply")]
     if form != FORMATS[0]:
         write(_export(new_plan, snapshot, form, source, times), path)
     else:
@@ -110,9 +110,9 @@ def _plan(
         if form in ("json", "sh"):
             file_name = str(path) if path.is_absolute() or path.name[0] != "-" else f"./{path}"
             next_commands = (
-                same_cluster.commands_for_saved_plan(file_name)
+                suggestions.commands_for_saved_plan(file_name)
                 if form == "json"
-                else [same_cluster.suggest("rehearse", file_name), f"sh {quote_path(file_name)}"]
+                else [suggestions.suggest("rehearse", file_name), f"sh {quote_path(file_name)}"]
             )
         for line in format_lines(next_commands):
             print_message(line)
@@ -130,7 +130,7 @@ def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: Cluste
             from harness.operations._backups.port_checks import add_port_preview
             from harness.operations._backups.restore_difference import with_comparison
 
-            with cluster.open_cluster(source.options) as executor:
+            with kubeconfig.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)
                 new_plan = build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
                 return add_port_preview(new_plan, snapshot.view, executor)
@@ -169,8 +169,8 @@ def _export(
     rows, lab, example_notice = new_plan.forecast(snapshot.view), source.lab_description, source.example_lines()
     if output_format == "json":
         example = {"example": True} if example_notice else {}
-        return data.dump(
-            {**data.plan_data(new_plan, rows, snapshot.view, snapshot.words, snapshot.assumptions), **example}
+        return json_data.dump(
+            {**json_data.plan_data(new_plan, rows, snapshot.view, snapshot.words, snapshot.assumptions), **example}
         )
     if output_format == "sh":
         from harness.report.plan_script import render_script
@@ -208,7 +208,7 @@ def _format_plan(
         if commands or new_plan.procedure == ProcedureName.DOCUMENTED
         else ()
     )
-    new_plan = replace_fields(
+    new_plan = replace(
         new_plan,
         checks=add_cluster_arguments_to_checks(new_plan.checks),
         notes=tuple(map(add_cluster_arguments, new_plan.notes)),

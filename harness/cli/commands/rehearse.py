@@ -16,7 +16,7 @@ from harness import executors, tape
 from harness.addons.lab._stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
-from harness.cli import rehearsal_output as rehearsing
+from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs._default_releases import (
     report_older_releases,
@@ -66,12 +66,12 @@ from harness.rehearsal._stall_limit import select_stall_limit
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report._switch_text import format_run_restarts
 from harness.report._tested_releases import format_releases, serialize_releases
@@ -291,7 +291,7 @@ def _rehearse(
 ) -> None:
     options = RehearseOptions.from_params(context.params)
     check_writable(options.path)
-    faults = [fault_catalogue.get_fault(name) for name in (options.faults or ",".join(FAULTS)).split(",")]
+    faults = [catalogue.get_fault(name) for name in (options.faults or ",".join(FAULTS)).split(",")]
     planned = tuple(map(PlannedFault.parse, options.hits))
     budget = parse_duration(options.time_budget) if options.time_budget else None
     source = _lab_source(context, options, plan, runbook.content if runbook else b"")
@@ -348,7 +348,7 @@ def _rehearse(
         case = case.with_schedule(tape.parse(options.tape_text))
     if options.is_one_run and source.backend != "kind":
         if plan is not None:
-            rehearsing.check_nodes(plan, case)
+            rehearsal_output.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
         _report_releases(spec.versions)
         _run_once(
@@ -385,11 +385,11 @@ def _rehearse(
 def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin) -> ExitCode:
     """Run the full rehearsal. An export whose text cannot be executed does not pass, even if its steps do."""
     if request.case.export is None:
-        return rehearsing.run(request, options, origin)
+        return rehearsal_output.run(request, options, origin)
     from harness.cli._export_rehearsal import check_export
 
     case = check_export(request.case)
-    code = rehearsing.run(replace(request, case=case), options, origin)
+    code = rehearsal_output.run(replace(request, case=case), options, origin)
     return ExitCode.INCONCLUSIVE if code is ExitCode.OK and case.export is None else code
 
 
@@ -470,7 +470,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if source.backend != "sim":
         raise BadInput("--as-is supports only the simulator", todo="remove --backend")
     with block_signals():
-        from harness.addons.gate import script_campaign as as_is
+        from harness.addons.gate import script_campaign
         from harness.cli.inputs.scripts import choose_script
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     budget = parse_duration(options.time_budget) if options.time_budget else None
@@ -496,13 +496,13 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             uses_sandbox=context.params["use_sandbox"],
         )
         _report_releases(case.spec.versions)
-        text, code = as_is.run_script_once(script, case, replay_arguments, options.form)
+        text, code = script_campaign.run_script_once(script, case, replay_arguments, options.form)
     else:
-        results = as_is.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)
+        results = script_campaign.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)
         text = (
-            data.dump(as_is.script_results_data(file, results))
+            json_data.dump(script_campaign.script_results_data(file, results))
             if options.form == "json"
-            else "\n".join(as_is.format_script_results(file, results))
+            else "\n".join(script_campaign.format_script_results(file, results))
         )
         code = apply_min_coverage(results.exit_code, results.coverage_level, options.at_least)
     write(_add_releases(text, case.spec.versions, options), options.path)
@@ -518,7 +518,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
 def _add_releases(report: str, versions: Versions, options: RehearseOptions) -> str:
     """Return the formatted ``report`` of a script with the releases on which it ran. An event log is unchanged."""
     if options.form == "json":
-        return data.dump(json.loads(report) | serialize_releases(versions))
+        return json_data.dump(json.loads(report) | serialize_releases(versions))
     if options.is_one_run:
         return report
     verdict, *rest = report.split("\n")
@@ -635,7 +635,7 @@ def _run_once(
         "ovsBug": ovs_bug or None,
         **serialize_releases(case.spec.versions),
     }
-    write(data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
+    write(json_data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
     if summary.stall_explanation is not None and has_unaccepted_stall(summary):
         limit = select_stall_limit(case.max_stall)

@@ -8,7 +8,7 @@ import click
 
 from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import PATH, acceptance_options, cluster_options, combine_options
 from harness.cli.options.procedure import continue_with_option
@@ -43,7 +43,7 @@ def resume(
     """
     run_options, options = RunOptions.from_context(context), ClusterOptions.from_params(context.params)
     result = resume_change(
-        cluster.cluster_ref(options),
+        kubeconfig.cluster_ref(options),
         terminal_callbacks(run_options),
         run_options.settings("kube"),
         journal=journal_file,

@@ -16,8 +16,7 @@ from harness.cli.options.common import details_option, files_argument, output_op
 from harness.cli.output import check_writable, show, write
 from harness.cli.suggestions import add_cluster_arguments
 from harness.errors import BadInput, ExitCode
-from harness.report import json_data as data
-from harness.report import text
+from harness.report import json_data, text
 from harness.report.status import StatusReport, build_status_report
 
 WATCH_INTERVAL = 5
@@ -84,7 +83,12 @@ def status(
     if source.unnamed:
         report = build_status_report(snapshot.view, snapshot.files)
         if form == "json":
-            write(data.dump({**data.status_data(report, snapshot.words, snapshot.assumptions), "example": True}), path)
+            write(
+                json_data.dump(
+                    {**json_data.status_data(report, snapshot.words, snapshot.assumptions), "example": True}
+                ),
+                path,
+            )
         else:
             lines = [
                 *source.example_lines(),
@@ -114,7 +118,7 @@ def status(
 def _show(snapshot: ClusterSnapshot, output_format: str | None, path: Path | None) -> StatusReport:
     report = build_status_report(snapshot.view, snapshot.files, snapshot.change)
     if output_format == "json":
-        write(data.dump(data.status_data(report, snapshot.words, snapshot.assumptions)), path)
+        write(json_data.dump(json_data.status_data(report, snapshot.words, snapshot.assumptions)), path)
         print_assumptions(snapshot)
         return report
     lines = add_cluster_arguments(

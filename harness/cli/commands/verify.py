@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.options._acceptance import accept_option
 from harness.cli.options.common import cluster_options, details_option, output_options
 from harness.cli.options.values import ClusterOptions
@@ -90,5 +90,5 @@ def verify(
 
 
 def _check_cluster(options: ClusterOptions, *, canary: bool) -> list[Check]:
-    with cluster.open_cluster(options) as executor:
+    with kubeconfig.open_cluster(options) as executor:
         return verify_cluster(executor, options.accepted, canary=canary)

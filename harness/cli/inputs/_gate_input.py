@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
 
-from harness.addons.gate import engine as judge
+from harness.addons.gate import engine
 from harness.addons.gate._baselines.approvals import PullRequestApproval
 from harness.addons.gate._baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate._baselines.error import UnusableBaseline
@@ -28,7 +28,7 @@ from harness.addons.gate.subject import (
     subjects_from_file,
 )
 from harness.addons.gate.unreadable_export import reject_unreadable_export
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks._stated_size import SizeMismatch
 from harness.addons.runbooks.error_tags import ReadFailure
 from harness.addons.runbooks.formats.exported_plans import is_export
@@ -158,7 +158,7 @@ def _run_parsed(subject: Subject, settings: GateSettings, baseline: GateInput | 
     except BadInput as error:
         if subject.is_plan or isinstance(error, UnusableBaseline):
             raise
-        no_runs = judge.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
+        no_runs = engine.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
         findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
         return replace(no_runs, findings=findings, not_run_reason=str(error))
 
@@ -297,16 +297,16 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
                 print_message(message)
 
         if subject.is_plan:
-            result = judge.gate_plan(subject, settings, report_progress, baseline)
+            result = engine.gate_plan(subject, settings, report_progress, baseline)
             if not result.variants:
                 return result
             plan, _ = result.subject.plan(result.variants[0])
             return replace(result, command_step_count=len(list_commands(plan)))
-        from harness.addons.gate import script_stages as plays
+        from harness.addons.gate import script_stages
 
         if subject.verb == PlanVerb.RECOVER:
             subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
-        run = plays.gate_program if subject.procedure == ProcedureName.SCRIPT else plays.gate_runbook
+        run = script_stages.gate_program if subject.procedure == ProcedureName.SCRIPT else script_stages.gate_runbook
         return run(subject, settings, report_progress, print_message, baseline)
 
 
@@ -326,7 +326,7 @@ def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> s
 
 def _to_recovery_script(subject: Subject) -> Subject:
     """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
-    part = runbook.extract_procedure(subject.data, subject.file, subject.verb)
+    part = reader.extract_procedure(subject.data, subject.file, subject.verb)
     return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
 
 

@@ -17,7 +17,7 @@ from harness.addons.gate._config import GateConfig
 from harness.addons.gate.cluster_matrix import FIRST_LEADS, VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
 from harness.addons.gate.subject import Subject
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook, find_called_files
 from harness.cli.inputs._changed_settings import ChangedSettings
@@ -150,7 +150,7 @@ def _list_subjects(name: str, *, is_imported: bool, is_quiet: bool) -> list[str]
             raise BadInput(f"cannot evaluate {name}", why=why, todo="name its function remove, add or replace")
     try:
         with parsing_file(name):
-            runbook.read_runbook(
+            reader.read_runbook(
                 content, name, Subject.view(ClusterVariant(3, FIRST_LEADS, False, VERSION_PROFILES[0])), lab=True
             )
     except NotARunbook:
@@ -180,6 +180,6 @@ def _is_damaged_plan(path: Path, content: bytes) -> bool:
 def _calls_cluster_commands(path: Path, content: bytes) -> bool:
     """Return whether a program without cluster commands of its own refers to a file that has some."""
     text = content.decode(errors="replace")
-    return bool(runbook.suggest_sandbox(str(path), text)) and any(
+    return bool(reader.suggest_sandbox(str(path), text)) and any(
         map(reaches_cluster, find_called_files(path, text)[1].values())
     )

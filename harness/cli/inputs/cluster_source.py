@@ -13,9 +13,8 @@ import click
 from click.core import ParameterSource
 
 from harness import executors
-from harness.cli import suggestions as same_cluster
-from harness.cli.inputs import kubeconfig as cluster
-from harness.cli.inputs import stdin as standard_input
+from harness.cli import suggestions
+from harness.cli.inputs import kubeconfig, stdin
 from harness.cli.inputs._paths import expand_directories, has_path_syntax
 from harness.cli.inputs.files import display_name
 from harness.cli.inputs.stated_cluster import apply_stated_cluster
@@ -94,7 +93,7 @@ class ClusterSource:
         text = [name for name in TEXT_OPTIONS if getattr(options, name) and name != "namespace"]
         if modifies_cluster and files:
             text = [name for name in text if name not in ("froms", "node_ips")]
-        cluster_flags = [name for name in cluster.KUBECONFIG_PARAMETERS if name in specified]
+        cluster_flags = [name for name in kubeconfig.KUBECONFIG_PARAMETERS if name in specified]
         if (
             cluster_flags
             and not specified & {"backend", *LAB_OPTIONS, *text}
@@ -102,9 +101,9 @@ class ClusterSource:
         ):
             context_flag = [] if options.kube_context else ["--context", "NAME"]
             problem = f"{_flag_for_parameter(cluster_flags[0])} requires --backend kube"
-            raise BadInput(problem, todo=same_cluster.current_command_with("--backend", "kube", *context_flag))
+            raise BadInput(problem, todo=suggestions.current_command_with("--backend", "kube", *context_flag))
         has_no_source = backend is None and not is_lab and not {*text} - {"node_ips"} and not files
-        if pipes and has_no_source and standard_input.has_input():
+        if pipes and has_no_source and stdin.has_input():
             text, files = ["froms", *text], ("-",)
         if backend and text:
             if "backend" not in specified and specified.intersection(text):
@@ -126,7 +125,7 @@ class ClusterSource:
             specified - {"froms", "node_ips", "namespace"} if modifies_cluster and files else specified, backend, text
         )
         source = cls(options, backend, files, unnamed)
-        same_cluster.set_current_cluster(source._selection_arguments(specified))
+        suggestions.set_current_cluster(source._selection_arguments(specified))
         return source._with_stated_cluster(context, recorded, modifies_cluster=modifies_cluster)
 
     def _with_stated_cluster(
@@ -141,7 +140,7 @@ class ClusterSource:
         options = replace(ClusterOptions.from_params(context.params), froms=files)
         return replace(self, options=options, files=files, releases=TODAY, is_stated=True, stated_file=file)
 
-    def _selection_arguments(self, specified: set[str]) -> same_cluster.ClusterArguments:
+    def _selection_arguments(self, specified: set[str]) -> suggestions.ClusterArguments:
         """Return the arguments that select the same cluster in the commands that messages suggest.
 
         A command such as ``apply`` cannot act on files. If the cluster was read from files, such commands get the
@@ -149,7 +148,7 @@ class ClusterSource:
         """
         options = self.options
         if self.is_cluster:
-            return same_cluster.real_cluster_arguments(options)
+            return suggestions.real_cluster_arguments(options)
 
         def given(*names: str) -> list[str]:
             values = ((name, getattr(options, name)) for name in names if name in specified)
@@ -163,11 +162,11 @@ class ClusterSource:
         text = [*given("node_ips", "namespace", "kubernetes", "kube_ovn"), *files]
         if self.backend is None:
             return replace(
-                same_cluster.real_cluster_arguments(ClusterOptions(kube_context="NAME")), for_read_commands=text
+                suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME")), for_read_commands=text
             )
         backend = [] if self.backend == DEFAULT_BACKEND else ["--backend", self.backend]
         lab = [*backend, *given(*LAB_OPTIONS), *text]
-        return same_cluster.ClusterArguments(text if files else lab, lab)
+        return suggestions.ClusterArguments(text if files else lab, lab)
 
     def require_cluster(self) -> None:
         """Raise :class:`BadInput` if no cluster or lab was specified, because a verdict on an example is useless."""
@@ -185,7 +184,7 @@ class ClusterSource:
 
     def _commands_for_user_cluster(self) -> tuple[str, str]:
         """Return two variants of the current command for the user's own cluster: by file and by kubeconfig context."""
-        extend = same_cluster.current_command_with
+        extend = suggestions.current_command_with
         return extend("cluster.txt"), extend("--backend", "kube", "--context", self.options.kube_context or "NAME")
 
     def example_lines(self) -> list[str]:
@@ -296,14 +295,14 @@ def _check_compatible(specified: set[str], backend: str | None, text: Sequence[s
                 todo=f"add {_flag_for_parameter(name)} FILE with the output of: {command}",
             )
     if backend is None:
-        unsupported = [*LAB_OPTIONS, *cluster.KUBECONFIG_PARAMETERS]
+        unsupported = [*LAB_OPTIONS, *kubeconfig.KUBECONFIG_PARAMETERS]
     elif backend in executors.CLUSTER_BACKENDS:
         unsupported = [*(name for name in TEXT_OPTIONS if name != "namespace"), *LAB_OPTIONS, "kubernetes", "kube_ovn"]
     else:
         unsupported = [
             *TEXT_OPTIONS,
             *(OVSDB_OPTIONS if backend == "sim" else SIM_OPTIONS),
-            *cluster.KUBECONFIG_PARAMETERS,
+            *kubeconfig.KUBECONFIG_PARAMETERS,
         ]
     source = "input files" if backend is None else f"--backend {backend}"
     for name in unsupported:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
-from harness.cli import suggestions as same_cluster
+from harness.cli import suggestions
 from harness.cli.interrupts import protect_cleanup
 from harness.cli.options.values import ClusterOptions
 from harness.executors import kube
@@ -30,7 +30,7 @@ def open_cluster(
     If ``modifies_cluster`` is true, the executor may create short-lived helper pods.
     """
     load_backend()
-    same_cluster.set_current_cluster(same_cluster.real_cluster_arguments(options))
+    suggestions.set_current_cluster(suggestions.real_cluster_arguments(options))
     executor = kube.connect(
         options.kubeconfig,
         options.kube_context,

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from harness import executors
 from harness.addons.pasted.collect import script
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
 from harness.cli.inputs.stated_cluster import report_other_cluster
 from harness.cli.interrupts import protect_cleanup
@@ -71,7 +71,7 @@ def copy_to_lab(source: ClusterSource) -> ClusterSource:
     if shutil.which("kubectl") is None:
         todo = "install kubectl, or collect a cluster file on another machine and pass it (see ovnswap collect -h)"
         raise BadInput("kubectl not found", why="it is needed to copy the cluster into a lab", todo=todo)
-    with cluster.open_cluster(source.options) as executor:  # Connecting verifies the cluster's identity.
+    with kubeconfig.open_cluster(source.options) as executor:  # Connecting verifies the cluster's identity.
         context, namespace = executor.api.connection.context, executor.installation.namespace
     environment = dict(os.environ)
     if source.options.kubeconfig is not None:

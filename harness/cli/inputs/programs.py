@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.markdown import find_rollback_lines
 from harness.addons.runbooks.formats.program_files import can_interpret, is_program
@@ -68,14 +68,14 @@ def check_single_procedure(content: bytes, name: str, label: str) -> None:
 
     The procedures may target different nodes. ``label`` is the key of the label by which ovn-central selects nodes.
     """
-    procedures = runbook.list_procedures(content, name, label)
+    procedures = reader.list_procedures(content, name, label)
     if len(procedures) < 2:
         return
     problem = (
         f"{name} has {len(procedures)} procedures: {', '.join(f'{verb} from line {line}' for verb, line in procedures)}"
     )
     verbs = " or ".join(f"--verb {verb}" for verb in dict.fromkeys(verb for verb, _ in procedures))
-    if runbook.list_procedures(content, name, label, "replace") != procedures:
+    if reader.list_procedures(content, name, label, "replace") != procedures:
         verbs += " or --verb replace"
     raise BadInput(
         problem,
@@ -100,7 +100,7 @@ def find_placeholder(data: bytes, name: str = "") -> str:
     match = re.search(
         r"(?m)^.*\b(?:kubectl|ssh) .*?(?<![<\w])(<[A-Za-z](?:[^<>\n]*[^<>\s])?>)", data.decode(errors="replace")
     )
-    if match is None or (name and not is_program(name) and runbook.is_maintenance(data, name)):
+    if match is None or (name and not is_program(name) and reader.is_maintenance(data, name)):
         return ""
     return f"the placeholder {match[1]} must be filled in first"
 
@@ -110,9 +110,9 @@ def unavailable_reason(name: str = "") -> str:
 
     Documents and shell scripts can always run, because they are interpreted.
     """
-    from harness.addons.runbooks.execution import script_run as scripts
+    from harness.addons.runbooks.execution import script_run
 
-    return "" if name and can_interpret(name) else scripts.sandbox_unavailable_reason()
+    return "" if name and can_interpret(name) else script_run.sandbox_unavailable_reason()
 
 
 ARGUMENTS = "harness.arguments"

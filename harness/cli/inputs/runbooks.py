@@ -9,7 +9,7 @@ import click
 
 from harness.addons.gate.cluster_matrix import with_installation_settings
 from harness.addons.gate.subject import request_for_plan, translate_plan
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.cli.options._sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
@@ -48,7 +48,7 @@ class SelectedRunbook:
 
 
 def lab_for_runbook(
-    context: click.Context, requested_spec: ClusterSpec, inferred_cluster: runbook.InferredCluster, node: str
+    context: click.Context, requested_spec: ClusterSpec, inferred_cluster: reader.InferredCluster, node: str
 ) -> ClusterSpec:
     """Return the lab in which to run a runbook's procedure.
 
@@ -83,7 +83,7 @@ def select_procedure_and_lab(
         inferred = (
             []
             if uses_user_cluster or selected.plan
-            else runbook.infer_clusters(selected.content, selected.name, selected.verb)
+            else reader.infer_clusters(selected.content, selected.name, selected.verb)
         )
         target = next((target for target in inferred if selected.verb in ("", target.verb)), None)
         if target is None:
@@ -99,7 +99,7 @@ def bind_to_lab(selected: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
     saved = (
         (replace(selected.plan, bound=None), ())
         if selected.plan
-        else runbook.read_saved_plan(selected.content, selected.name)
+        else reader.read_saved_plan(selected.content, selected.name)
     )
     if saved is not None:
         from harness.rehearsal.campaign import check_targets  # Imported lazily because lint does not need rehearsals.
@@ -112,7 +112,7 @@ def bind_to_lab(selected: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
         check_targets(plan, view)
         _check_membership(selected.name, plan.verb, lookup.find_node(view, plan.target.node), view)
         return request_for_plan(plan, view)
-    procedures = runbook.read_runbook(
+    procedures = reader.read_runbook(
         selected.content, selected.name, view, selected.node, lab=not selected.uses_user_cluster, verb=selected.verb
     )
     first = next((procedure for procedure in procedures if selected.verb in ("", procedure.verb)), None)

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.execution.script_run import SANDBOX
 from harness.addons.runbooks.formats.source_file import read_bytes
@@ -29,7 +29,7 @@ def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: s
     arguments, data = context.meta[ARGUMENTS], read_bytes(path)
     if not node:
         way = SANDBOX if context.params.get("use_sandbox") else ""
-        script = Script(path, arguments, runbook.extract_procedure(data, str(path), verb) if verb else b"", way)
+        script = Script(path, arguments, reader.extract_procedure(data, str(path), verb) if verb else b"", way)
         is_size_stated, new_nodes = is_option_set(context, "members"), context.params.get("new_nodes", ())
         return script, build_script_case(
             path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated, new_nodes=new_nodes

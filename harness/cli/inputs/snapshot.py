@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.addons.pasted._truncation import trim_truncated
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.reader import Text, Unread, gather_facts, read_cluster
-from harness.cli.inputs import kubeconfig as cluster
+from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, display_name, reject_saved_plan
 from harness.cli.options.values import selected_versions
@@ -84,7 +84,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             unfinished_change,
         )
 
-        with cluster.open_cluster(source.options) as executor:
+        with kubeconfig.open_cluster(source.options) as executor:
             view, files = inspect_cluster(executor, source.options.accepted)
             # `partly` is set for a status report. It may be polled, so reading every database file would cost too much.
             if not partly:
@@ -96,10 +96,10 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             notes = (LOGS_NOT_READ.format(", ".join(pods)),) if (pods := find_unread_logs(view)) else ()
             description = connection.describe_cluster(executor)
             return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
-    from harness.cli.inputs import new_cluster as labs  # Imported lazily because it loads the simulator.
+    from harness.cli.inputs import new_cluster  # Imported lazily because it loads the simulator.
     from harness.procedures.steps.client_ports import add_port_probes
 
-    with labs.open_lab(source) as lab:
+    with new_cluster.open_lab(source) as lab:
         view = add_port_probes(lab, lab.view())
         files = {node.name: lab.files(node.name) for node in view.nodes}
         return ClusterSnapshot(view, source.describe(), files, example=source.unnamed)

@@ -42,8 +42,7 @@ from harness.executors.kind.lab_script import (
 )
 from harness.executors.kind.requirements import LAB_SCRIPT, ROOT
 from harness.executors.kube import discovery, pod_exec
-from harness.executors.kube.api import ApiServerClient
-from harness.executors.kube.api import connect as read_kubeconfig
+from harness.executors.kube.api import ApiServerClient, connect
 from harness.executors.kube.executor import POLL_INTERVAL, KubernetesExecutor
 from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
@@ -154,7 +153,7 @@ class KindExecutor(KubernetesExecutor):
         self.spec = spec
         self._cleanup = ExitStack()
         run_lab_script("reset" if anew else "ensure", spec)
-        api = ApiServerClient(read_kubeconfig(lab_directory() / "kubeconfig", f"kind-{cluster_name()}"))
+        api = ApiServerClient(connect(lab_directory() / "kubeconfig", f"kind-{cluster_name()}"))
         uid = str(api.read("core", "read_namespace", "kube-system")["metadata"]["uid"])
         installation = discovery.find(api, uid, os.environ.get("LAB_NAMESPACE") or "kube-system")
         run_directories.remove_abandoned_directories()

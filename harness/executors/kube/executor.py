@@ -15,7 +15,7 @@ from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
 from harness.cluster._logs.acceptance import Acceptance
-from harness.cluster._northd_lock import QUERY as NORTHD_QUERIES
+from harness.cluster._northd_lock import QUERY as NORTHD_QUERY
 from harness.cluster._northd_lock import build_northd_script
 from harness.cluster._ovs_restart.counting import RestartCounter, SwitchReader
 from harness.cluster._ovs_restart.sb_remote import OVS_APP
@@ -43,14 +43,13 @@ from harness.executors.kube import (
     client_ports,
     discovery,
     lease,
+    list_cache,
     ovsdb_commands,
     permissions,
     pod_log,
 )
-from harness.executors.kube import list_cache as big_cluster
 from harness.executors.kube._status_watch import Server, StatusWatch
-from harness.executors.kube.api import ApiServerClient, RemoteObjects
-from harness.executors.kube.api import connect as _connect
+from harness.executors.kube.api import ApiServerClient, RemoteObjects, connect
 from harness.executors.kube.discovery import CENTRAL, Installation
 from harness.executors.kube.file_verifier import FileVerifier
 from harness.executors.kube.node_directory import NodeDirectories
@@ -76,7 +75,7 @@ def open_api(kubeconfig: Path | None, context: str | None, allowed: str | None) 
     Raises :class:`BadInput` if the context is not found or the UID differs from ``allowed``. Raises Refused or
     OvnswapError if the cluster cannot be queried.
     """
-    api = ApiServerClient(_connect(kubeconfig, context), patience=0.0)  # Do not retry the first request.
+    api = ApiServerClient(connect(kubeconfig, context), patience=0.0)  # Do not retry the first request.
     return api, discovery.identify(api, allowed)
 
 
@@ -116,7 +115,7 @@ class KubernetesExecutor(ClusterExecutor):
         self._file_sizes: dict[tuple[str, Database], tuple[float, int]] = {}
         """The time and the result of the latest size query, by pod UID and database."""
         self._northd_probe_reply: Reply | None = None
-        self._list_cache: big_cluster.LargeClusterCache | None = None
+        self._list_cache: list_cache.LargeClusterCache | None = None
         self._restart_counters: list[RestartCounter] = []
         self._tracked_nodes: set[str] = set()
         """The nodes involved in the change. In a large cluster, only the other nodes are read from a cache."""
@@ -268,8 +267,8 @@ class KubernetesExecutor(ClusterExecutor):
         if objects is None:
             objects = self._read_objects(include_all=True)
             self._tracked_nodes.update(node.name for node in objects.nodes if self.installation.label[0] in node.labels)
-            if len(objects.nodes) > big_cluster.MAX_UNCACHED_NODES:
-                self._list_cache = big_cluster.LargeClusterCache(
+            if len(objects.nodes) > list_cache.MAX_UNCACHED_NODES:
+                self._list_cache = list_cache.LargeClusterCache(
                     self.objects, self.installation.namespace, self.start_time, objects
                 )
         self._rolling = is_rolling(objects.workloads, objects.pods)
@@ -428,7 +427,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._run_in_container(
             node,
             lambda container: ovsdb_commands.run(self.api, container, "sh", "-c", script),
-            modifies_cluster=any(command not in NORTHD_QUERIES for command in commands),
+            modifies_cluster=any(command not in NORTHD_QUERY for command in commands),
         )
 
     def delete_pod(self, pod: str) -> None:

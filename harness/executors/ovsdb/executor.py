@@ -37,8 +37,7 @@ from harness.errors import BadInput, Inconclusive
 from harness.executor import Capability, Reply, Timing, strip_tool_output
 from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubeExecutor
-from harness.executors.ovsdb import database_files as log_files
-from harness.executors.ovsdb import election_trigger, jsonrpc, requirements, run_directories
+from harness.executors.ovsdb import database_files, election_trigger, jsonrpc, requirements, run_directories
 from harness.executors.ovsdb._quorum_watcher import QuorumWatcher
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock, Workers
@@ -292,7 +291,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
         if self.kube.is_kubelet_stopped(node):
             return {}
-        log = log_files.read(self.machines.require_machine(node).database_path(database))
+        log = database_files.read(self.machines.require_machine(node).database_path(database))
         servers = log.servers if log is not None else {}
         return {sid: self._network.to_displayed_addresses(address) for sid, address in servers.items()}
 

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from fake_kube import start_script as script
+from fake_kube import start_script
 from fake_kube.leader_checker import LeaderFlags, PeerObservation
 from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile
@@ -23,8 +23,7 @@ from fake_kube.start_script import HealthFacts, is_central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import raft_address, split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
-from harness.executors.ovsdb import database_files as log_files
-from harness.executors.ovsdb import jsonrpc
+from harness.executors.ovsdb import database_files, jsonrpc
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
 from harness.executors.ovsdb.machine import ContainerProcesses, Over, ProcessMachine, ToolOutput
@@ -220,11 +219,11 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def query_peers(self, database: Database) -> PeerObservation:
         """Query the other addresses in NODE_IPS for leaders, and the local server for its member count. This blocks."""
-        limit = script.QUERY_TIMEOUT * self._scale
+        limit = start_script.QUERY_TIMEOUT * self._scale
         others = [ip for ip in split_list(self.pod.env.get("NODE_IPS", "")) if ip != self.machine.address]
         results = {ip: self._query_leader(ip, database, limit) for ip in others}
-        leaders = tuple(ip for ip in others if results[ip] is script.LeaderQueryResult.LEADER)
-        failures = (script.LeaderQueryResult.REFUSED, script.LeaderQueryResult.TIMEOUT)
+        leaders = tuple(ip for ip in others if results[ip] is start_script.LeaderQueryResult.LEADER)
+        failures = (start_script.LeaderQueryResult.REFUSED, start_script.LeaderQueryResult.TIMEOUT)
         servers = None
         with contextlib.suppress(OSError, jsonrpc.Refused):
             text = jsonrpc.send_control_command(
@@ -238,8 +237,8 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def save_headers(self) -> None:
         for db in DATABASES:
-            log = log_files.read(self.machine.database_path(db))
-            if log is None or log.format is not log_files.Format.CLUSTERED or self.has_exited:
+            log = database_files.read(self.machine.database_path(db))
+            if log is None or log.format is not database_files.Format.CLUSTERED or self.has_exited:
                 continue
             if log.joined or self._profile.saves_joining_header:
                 self.machine.header_path(db).write_text(json.dumps({"cluster_id": log.cid or "", "server_id": log.sid}))
@@ -260,19 +259,19 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     # -- requests of the start script ---------------------------------------------------------------------------
 
-    def _handle_request(self, request: script.Request, on_result: ResultCallback) -> None:
+    def _handle_request(self, request: start_script.Request, on_result: ResultCallback) -> None:
         match request:
-            case script.Print(text=text):
+            case start_script.Print(text=text):
                 self.log_lines.append(text)
                 on_result(None)
-            case script.Serve():
+            case start_script.Serve():
                 self.serving = True
-            case script.AwaitConnected(db=db, timeout=timeout):
+            case start_script.AwaitConnected(db=db, timeout=timeout):
                 self._await_connected(Database(db), self._clock.now() + timeout, on_result)
-            case script.SetVersionCompatibility(addresses=addresses, value=value):
+            case start_script.SetVersionCompatibility(addresses=addresses, value=value):
                 write = functools.partial(self._set_version_compatibility, addresses, value)
                 self._environment.workers.run(lambda: self._in_background(write, on_result))
-            case script.WriteGlobal(databases=databases):
+            case start_script.WriteGlobal(databases=databases):
                 # The write can block indefinitely without quorum, so it must not occupy a thread of the worker pool.
                 write = functools.partial(self._write_global, databases)
                 threading.Thread(target=self._in_background, args=(write, on_result), daemon=True).start()
@@ -292,29 +291,29 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             return
         self._clock.call_later(0, lambda: on_result(value))
 
-    def _execute(self, request: script.Request) -> object:
+    def _execute(self, request: start_script.Request) -> object:
         if self.has_exited:
             raise Over
         db = Database(getattr(request, "db", "nb"))  # Some requests do not refer to a database.
         path = self.machine.header_path(db) if getattr(request, "header", False) else self.machine.database_path(db)
         aside = path.with_name(f"{path.name}.backup-{time.time_ns()}")
         match request:
-            case script.InspectFile():
+            case start_script.InspectFile():
                 return self._file_state(db)
-            case script.QueryLeader(address=address, timeout=timeout):
+            case start_script.QueryLeader(address=address, timeout=timeout):
                 return self._query_leader(address, db, timeout * self._scale)
-            case script.QueryClusterIds(addresses=addresses):
+            case start_script.QueryClusterIds(addresses=addresses):
                 return self._live_cluster_ids(db, addresses)
-            case script.DeleteFile():
+            case start_script.DeleteFile():
                 path.unlink(missing_ok=True)
-            case script.ArchiveFile():
+            case start_script.ArchiveFile():
                 with contextlib.suppress(FileNotFoundError):
                     path.rename(aside)
-            case script.FixCluster():
+            case start_script.FixCluster():
                 return False  # The upstream ovsdb-tool has no fix-cluster command.
-            case script.CreateCluster():
+            case start_script.CreateCluster():
                 return self._create_cluster(db, schema_path(db))
-            case script.CreateStandalone():
+            case start_script.CreateStandalone():
                 return (
                     ""
                     if path.exists()
@@ -322,17 +321,17 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
                         self.processes.run_tool("ovsdb-tool", "create", str(path), str(schema_path(db)))
                     )
                 )
-            case script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
+            case start_script.JoinCluster(remotes=remotes, cid=cid, sid=sid):
                 return self._join(db, remotes, cid, sid)
-            case script.Rejoin(remotes=remotes):
+            case start_script.Rejoin(remotes=remotes):
                 return self._rejoin(db, remotes)
-            case script.ConvertStandalone():
+            case start_script.ConvertStandalone():
                 return self._create_cluster(db, path.rename(aside))
-            case script.StartServer():
+            case start_script.StartServer():
                 return self._start_server(db)
-            case script.StartNorthd(addresses=addresses):
+            case start_script.StartNorthd(addresses=addresses):
                 self._northd = self.processes.start(northd_command(self.machine, addresses), log="ovn-northd.out")
-            case script.StopAll():
+            case start_script.StopAll():
                 self.processes.stop()
             case _:
                 raise NotImplementedError(f"unsupported start script request: {request}")
@@ -340,22 +339,22 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     # -- files --------------------------------------------------------------------------------------------------
 
-    def _file_state(self, db: Database) -> script.FileInspection:
+    def _file_state(self, db: Database) -> start_script.FileInspection:
         header = self._read_header(db)
         path = self.machine.database_path(db)
-        log = log_files.read(path)
+        log = database_files.read(path)
         if log is None:
-            return script.FileInspection(script.FileKind.MISSING, header=header)
-        if log.format is log_files.Format.OTHER or log.name != db.schema:
-            return script.FileInspection(script.FileKind.GARBAGE, header=header)
-        if log.format is log_files.Format.STANDALONE:
-            return script.FileInspection(script.FileKind.STANDALONE, header=header)
+            return start_script.FileInspection(start_script.FileKind.MISSING, header=header)
+        if log.format is database_files.Format.OTHER or log.name != db.schema:
+            return start_script.FileInspection(start_script.FileKind.GARBAGE, header=header)
+        if log.format is database_files.Format.STANDALONE:
+            return start_script.FileInspection(start_script.FileKind.STANDALONE, header=header)
         verdict = self.processes.run_tool("ovsdb-tool", "check-cluster", str(path))
         # %W is the inode's birth time, or 0 if that is unknown.
         birth = self.processes.run_tool("stat", "-c", "%.6W", str(path))
         born = float(birth.out) if birth.code == 0 else 0.0
-        return script.FileInspection(
-            script.FileKind.CLUSTERED,
+        return start_script.FileInspection(
+            start_script.FileKind.CLUSTERED,
             joined="has not joined the cluster" not in verdict.error,
             age=max(0.0, time.time() - born) / self._scale if born else math.inf,
             healthy=verdict.code == 0,
@@ -364,16 +363,16 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             header=header,
         )
 
-    def _read_header(self, db: Database) -> script.RaftHeaderFile | None:
+    def _read_header(self, db: Database) -> start_script.RaftHeaderFile | None:
         try:
             content = self.machine.header_path(db).read_text(encoding="utf-8")
         except OSError:
             return None
         try:
             saved = json.loads(content)
-            return script.RaftHeaderFile(str(saved["cluster_id"]), str(saved["server_id"]))
+            return start_script.RaftHeaderFile(str(saved["cluster_id"]), str(saved["server_id"]))
         except (ValueError, KeyError, TypeError):
-            return script.RaftHeaderFile("", "")
+            return start_script.RaftHeaderFile("", "")
 
     def _create_cluster(self, db: Database, contents: Path) -> str:
         timer = f"--election-timer={self._election_timer_ms}"
@@ -386,10 +385,10 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
 
     def _apply_id_prefixes(self, db: Database) -> None:
         """Rewrite the IDs in a newly created database file, so that they start with the prefixes in the lab's spec."""
-        if self.machine.first_ids and (log := log_files.read(self.machine.database_path(db))) is not None:
+        if self.machine.first_ids and (log := database_files.read(self.machine.database_path(db))) is not None:
             generated = {f"{db} server": log.sid, f"{db} cluster": log.cid}
             ids = {uuid: self.machine.apply_id_prefix(kind, uuid) for kind, uuid in generated.items() if uuid}
-            log_files.change_ids(self.machine.database_path(db), ids)
+            database_files.change_ids(self.machine.database_path(db), ids)
 
     def _join(self, db: Database, remotes: tuple[str, ...], cid: str | None, sid: str | None) -> str:
         path = self.machine.database_path(db)
@@ -401,14 +400,14 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             self.processes.run_tool("ovsdb-tool", *option, "join-cluster", str(path), db.schema, local, *addresses)
         )
         if not error and sid:
-            log_files.set_server_id(path, sid)
+            database_files.set_server_id(path, sid)
         self._apply_id_prefixes(db)
         return error
 
     def _rejoin(self, db: Database, remotes: tuple[str, ...]) -> str:
         header = self._read_header(db)
         if header is None or not header.is_complete:
-            return script.INCOMPLETE_HEADER
+            return start_script.INCOMPLETE_HEADER
         return self._join(db, remotes, header.cid, header.sid)
 
     # -- servers ------------------------------------------------------------------------------------------------
@@ -423,24 +422,24 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
             raise Over
         return error
 
-    def _query_leader(self, address: str, db: Database, timeout: float) -> script.LeaderQueryResult:
+    def _query_leader(self, address: str, db: Database, timeout: float) -> start_script.LeaderQueryResult:
         try:
             state = self.machine.query_server_state(db, address, timeout)
         except ConnectionRefusedError:
-            return script.LeaderQueryResult.REFUSED
+            return start_script.LeaderQueryResult.REFUSED
         except (OSError, jsonrpc.Refused):
-            return script.LeaderQueryResult.TIMEOUT
+            return start_script.LeaderQueryResult.TIMEOUT
         return (
-            script.LeaderQueryResult.LEADER
+            start_script.LeaderQueryResult.LEADER
             if state is not None and state.leader
-            else script.LeaderQueryResult.NOT_LEADER
+            else start_script.LeaderQueryResult.NOT_LEADER
         )
 
     def _live_cluster_ids(self, db: Database, addresses: tuple[str, ...]) -> tuple[str, ...]:
         cluster_ids: dict[str, None] = {}
         for address in addresses:
             with contextlib.suppress(OSError, jsonrpc.Refused):
-                state = self.machine.query_server_state(db, address, script.QUERY_TIMEOUT * self._scale)
+                state = self.machine.query_server_state(db, address, start_script.QUERY_TIMEOUT * self._scale)
                 if state is not None and state.cluster_id is not None:
                     cluster_ids[state.cluster_id] = None
         return tuple(cluster_ids)
@@ -476,7 +475,7 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         """
         remotes = ",".join(raft_address(address, Database.NB.client_port) for address in addresses)
         # Each unreachable address costs a connection timeout, which has to follow the scaled clock.
-        timeout = max(1, math.ceil(script.QUERY_TIMEOUT * len(addresses) * self._scale))
+        timeout = max(1, math.ceil(start_script.QUERY_TIMEOUT * len(addresses) * self._scale))
         nbctl = ("ovn-nbctl", f"--timeout={timeout}", f"--db={remotes}")
         read = (*nbctl, "get", "NB_Global", ".", "options")
         if "version_compatibility=" in self.processes.run_tool(*read).out:

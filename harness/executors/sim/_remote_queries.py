@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from fake_kube import start_script as script
+from fake_kube import start_script
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.start_script import LeaderQueryResult
 from harness.cluster import Database
@@ -64,7 +64,7 @@ class RemoteQueries:
 
     # -- ovsdb-client -------------------------------------------------------------------------------------------
 
-    def query_leader(self, request: script.QueryLeader, on_result: ResultCallback, *, takes_time: bool) -> None:
+    def query_leader(self, request: start_script.QueryLeader, on_result: ResultCallback, *, takes_time: bool) -> None:
         """Query one server. If ``takes_time`` is set, the schedule chooses how long the query of a member takes."""
         database = Database(request.db)
 
@@ -83,7 +83,7 @@ class RemoteQueries:
         else:
             connect()
 
-    def query_cluster_ids(self, request: script.QueryClusterIds, on_result: ResultCallback) -> None:
+    def query_cluster_ids(self, request: start_script.QueryClusterIds, on_result: ResultCallback) -> None:
         """Query each address in turn, and pass the distinct cluster IDs to ``on_result``."""
         database = Database(request.db)
         remaining = iter(request.addresses)
@@ -92,7 +92,7 @@ class RemoteQueries:
         def query_remaining() -> None:
             for address in remaining:
                 if self._read_role(address, database) is LeaderQueryResult.TIMEOUT:
-                    self._call_later(script.QUERY_TIMEOUT, query_remaining)
+                    self._call_later(start_script.QUERY_TIMEOUT, query_remaining)
                     return
                 if (cluster_id := self._read_cluster_id(address, database)) is not None:
                     cluster_ids[cluster_id] = None
@@ -149,7 +149,7 @@ class RemoteQueries:
         address = remaining[index]
         try_next = partial(self._try_remotes, (*remaining[:index], *remaining[index + 1 :]), on_exit)
         if self._find_reachable(address) is None:
-            self._call_later(script.NBCTL_CONNECT_TIMEOUT, try_next)
+            self._call_later(start_script.NBCTL_CONNECT_TIMEOUT, try_next)
             return
 
         # The kernel accepts connections for a frozen server, so only the inactivity probe detects it. The probe is sent

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from fake_raft import VirtualClock
-from fake_raft import messages as m
+from fake_raft import VirtualClock, messages
 from fake_raft.messages import AppendRequest, Entry, Message
 from fake_raft.network import Network, split_address
 from harness.cluster import DATABASES, Database
@@ -31,15 +30,15 @@ def trace_messages(network: Network, now: Callable[[], float], listen: Callable[
 def describe_message(message: Message) -> str:
     """Return a short description of a message, or "" for a heartbeat or its reply."""
     match message:
-        case m.AppendRequest(entries=entries) if entries:
+        case messages.AppendRequest(entries=entries) if entries:
             return _describe_entries(message)
-        case m.AppendReply(n_entries=count) if count or not message.ok:
+        case messages.AppendReply(n_entries=count) if count or not message.ok:
             return f"ack {message.log_end - 1}, term {message.term}" if message.ok else f"rejected, term {message.term}"
-        case m.InstallSnapshot():
+        case messages.InstallSnapshot():
             return f"snapshot up to {message.last_index}, {len(message.servers)} members"
-        case m.InstallSnapshotReply():
+        case messages.InstallSnapshotReply():
             return f"ack snapshot up to {message.last_index}"
-        case m.Execute():
+        case messages.Execute():
             return "client write"
     return _describe_control_message(message)
 
@@ -47,25 +46,25 @@ def describe_message(message: Message) -> str:
 def _describe_control_message(message: Message) -> str:
     """Describe an election or membership message. Return "" for any other message."""
     match message:
-        case m.VoteRequest():
+        case messages.VoteRequest():
             ask = "pre-vote request," if message.pre_vote else "vote request,"
             return f"{ask} term {message.term}, log {message.last_index}"
-        case m.VoteReply():
+        case messages.VoteReply():
             return f"{'pre-vote for' if message.pre_vote else 'vote for'} {message.vote[:4]}, term {message.term}"
-        case m.BecomeLeader():
+        case messages.BecomeLeader():
             return f"transfer leadership, term {message.term}"
-        case m.AddServer():
+        case messages.AddServer():
             return "join request"
-        case m.AddServerReply():
+        case messages.AddServerReply():
             return "added" if message.success else f"not added: {message.comment}"
-        case m.RemoveServer():
+        case messages.RemoveServer():
             return f"remove {message.sid[:4]}"
-        case m.RemoveServerReply():
+        case messages.RemoveServerReply():
             return "removed" if message.success else f"not removed: {message.comment}"
     return ""
 
 
-def _describe_entries(message: m.AppendRequest) -> str:
+def _describe_entries(message: messages.AppendRequest) -> str:
     first, last = message.prev_index + 1, message.prev_index + len(message.entries)
     which = f"entry {first}" if first == last else f"entries {first}-{last}"
     changes = [_describe_entry(entry) for entry in message.entries if entry.servers is not None or entry.data is None]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
-from fake_kube import start_script as script
+from fake_kube import start_script
 from fake_kube.leader_checker import PeerObservation
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock
@@ -128,73 +128,75 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
 
     # -- requests of the start script ---------------------------------------------------------------------------
 
-    def _handle_request(self, request: script.Request, on_result: ResultCallback) -> None:
-        if isinstance(request, script.QueryLeader):
+    def _handle_request(self, request: start_script.Request, on_result: ResultCallback) -> None:
+        if isinstance(request, start_script.QueryLeader):
             self._query_leader(request, on_result)
-        elif isinstance(request, script.AwaitConnected):
+        elif isinstance(request, start_script.AwaitConnected):
             self._await_connected(request, on_result)
-        elif isinstance(request, script.WriteGlobal):
+        elif isinstance(request, start_script.WriteGlobal):
             on_result(self._write_global(request.databases))
-        elif isinstance(request, script.SetVersionCompatibility):
+        elif isinstance(request, start_script.SetVersionCompatibility):
             self._queries.set_version_compatibility(request.addresses, on_result)
-        elif isinstance(request, script.QueryClusterIds):
+        elif isinstance(request, start_script.QueryClusterIds):
             self._queries.query_cluster_ids(request, on_result)
-        elif isinstance(request, script.Serve):
+        elif isinstance(request, start_script.Serve):
             self.serving = True
-        elif isinstance(request, script.StartServer) and (seconds := self.machine.load_seconds(Database(request.db))):
+        elif isinstance(request, start_script.StartServer) and (
+            seconds := self.machine.load_seconds(Database(request.db))
+        ):
             self._clock.call_later(seconds, lambda: self._finish_loading(request, on_result))
         else:
             on_result(self._execute_immediately(request))
 
-    def _finish_loading(self, request: script.StartServer, on_result: ResultCallback) -> None:
+    def _finish_loading(self, request: start_script.StartServer, on_result: ResultCallback) -> None:
         if not self.has_exited:
             on_result(self._execute_immediately(request))
 
-    def _execute_immediately(self, request: script.Request) -> object:
+    def _execute_immediately(self, request: start_script.Request) -> object:
         """Execute a request that completes immediately, and return its result."""
         match request:
-            case script.InspectFile(db=db):
+            case start_script.InspectFile(db=db):
                 return self._file_state(Database(db))
-            case script.CreateCluster(db=db):
+            case start_script.CreateCluster(db=db):
                 return self.machine.create(Database(db))
-            case script.ConvertStandalone(db=db):
+            case start_script.ConvertStandalone(db=db):
                 return self.machine.create_from_converted(Database(db))
-            case script.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
+            case start_script.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
                 return self.machine.join(Database(db), remotes, cid, sid)
-            case script.Rejoin(db=db, remotes=remotes):
+            case start_script.Rejoin(db=db, remotes=remotes):
                 return self._rejoin(Database(db), remotes)
-            case script.StartServer(db=db):
+            case start_script.StartServer(db=db):
                 return self.machine.start(Database(db))
-            case script.DeleteFile(db=db, header=header) | script.ArchiveFile(db=db, header=header):
+            case start_script.DeleteFile(db=db, header=header) | start_script.ArchiveFile(db=db, header=header):
                 if header:
                     self.machine.headers.pop(Database(db), None)
                 else:
                     self.machine.drop(Database(db))
-            case script.StartNorthd():
+            case start_script.StartNorthd():
                 self.northd = True
-            case script.StopAll():
+            case start_script.StopAll():
                 self._kill_processes()
-            case script.Print(text=text):
+            case start_script.Print(text=text):
                 self.log_lines.append(text)
-            case script.FixCluster():
+            case start_script.FixCluster():
                 return False  # The upstream ovsdb-tool has no fix-cluster command.
             case _:
                 return f"{type(request).__name__} needs a standalone database, which is not simulated"
         return None
 
-    def _file_state(self, database: Database) -> script.FileInspection:
+    def _file_state(self, database: Database) -> start_script.FileInspection:
         saved = self.machine.headers.get(database)
-        header = script.RaftHeaderFile(*saved) if saved is not None else None
+        header = start_script.RaftHeaderFile(*saved) if saved is not None else None
         disk = self.machine.disks.get(database)
         if database in self.machine.damaged:
-            return script.FileInspection(script.FileKind.GARBAGE, header=header)
+            return start_script.FileInspection(start_script.FileKind.GARBAGE, header=header)
         if database in self.machine.converted:
-            return script.FileInspection(script.FileKind.STANDALONE, header=header)
+            return start_script.FileInspection(start_script.FileKind.STANDALONE, header=header)
         if disk is None:
-            return script.FileInspection(script.FileKind.MISSING, header=header)
+            return start_script.FileInspection(start_script.FileKind.MISSING, header=header)
         age = (self.machine.world.clock.now - disk.birth_us) / MICROSECONDS_PER_SECOND
-        return script.FileInspection(
-            script.FileKind.CLUSTERED,
+        return start_script.FileInspection(
+            start_script.FileKind.CLUSTERED,
             joined=not disk.joining,
             age=age,
             healthy=disk.joining or disk.left or self.machine.is_file_healthy(database),
@@ -212,7 +214,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         machine = self._machines.find_by_address(address)
         return machine if machine is not None and self._machines.is_reachable(self.machine, machine) else None
 
-    def _query_leader(self, request: script.QueryLeader, on_result: ResultCallback) -> None:
+    def _query_leader(self, request: start_script.QueryLeader, on_result: ResultCallback) -> None:
         # A lookup can miss a leader that moves between two queries. The first node of NODE_IPS then bootstraps a second
         # cluster if it lacks a file. Other nodes only join through another address, so their lookup takes no time.
         is_first = split_list(self.pod.env.get("NODE_IPS", ""))[:1] == (self.machine.address,)
@@ -228,7 +230,7 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
 
         self._clock.call_later(seconds, fire)
 
-    def _await_connected(self, request: script.AwaitConnected, on_result: ResultCallback) -> None:
+    def _await_connected(self, request: start_script.AwaitConnected, on_result: ResultCallback) -> None:
         database = Database(request.db)
 
         def is_connected() -> bool:

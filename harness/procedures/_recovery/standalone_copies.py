@@ -13,7 +13,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Fact, NodeFiles
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.file_problem import FileState
 from harness.cluster.file_reading import is_standalone
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, word
 
@@ -85,9 +85,9 @@ def format_download(view: ClusterView, copy: StandaloneCopy) -> str:
     """Return a command that copies the file to the operator's machine."""
     pod = view.central_pod(copy.node)
     if pod is not None and pod.ready:
-        command = lines.in_pod(view, pod.name, f"cat {word(f'/etc/ovn/{copy.name}')}")
+        command = command_lines.in_pod(view, pod.name, f"cat {word(f'/etc/ovn/{copy.name}')}")
     else:
-        directory = word(view.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+        directory = word(view.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
         command = f"ssh {word(copy.node)} sudo cat {directory}/{word(copy.name)}"
     return f"{command} >{copy.local_path}"
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from harness.cluster import ClusterView, Node, Report
 from harness.cluster._unqueried import is_unqueried_voter
 from harness.cluster.exec_errors import has_dial_failed, is_access_failure, is_forbidden, is_kubelet_stopped
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.util.phrases import join_names
 
@@ -24,7 +24,7 @@ def advise_on_failed_exec(view: ClusterView, failed: Sequence[Report]) -> tuple[
     # A member whose Node was deleted is named by its address.
     node = view.node(failed[0].node) or Node(failed[0].node, failed[0].node, ready=False)
     if not _points_to_node(view, node, error):
-        return ACCESS_ADVICE, (kubectl.in_pod(view, node.name, "true"),)
+        return ACCESS_ADVICE, (advice_commands.in_pod(view, node.name, "true"),)
     restart, commands = advise_kubelet_restart(view, node)
     if is_kubelet_stopped(error):
         return restart, commands

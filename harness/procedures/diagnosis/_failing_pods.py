@@ -10,7 +10,7 @@ from harness.cluster._logs.evidence import MIN_LOOP_RESTARTS, Evidence
 from harness.cluster._logs.lines import Message, Severity, Subject, without_header
 from harness.cluster.preflight import Check
 from harness.procedures.advice_tags import Advice, OutputRequest, request_output
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._log_context import rate_evidence
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.util.phrases import join_names
@@ -117,7 +117,9 @@ def _explain_unknown_cause(
     view: ClusterView, check: Check, remedy: Check, pods: Sequence[Pod], *, has_messages: bool, is_guess: bool
 ) -> Check:
     """Return ``remedy`` for ``pods`` without a well-known message. If it is a guess, suggest investigating instead."""
-    looping = [pod for pod in pods if pod.restarts >= MIN_LOOP_RESTARTS or kubectl.find_failing_init_container(pod)]
+    looping = [
+        pod for pod in pods if pod.restarts >= MIN_LOOP_RESTARTS or advice_commands.find_failing_init_container(pod)
+    ]
     read = {log.node for log in view.logs}
     unread = [pod for pod in looping if pod.node not in read and "" not in read]
     if has_messages or (is_guess and len(unread) < len(looping)):
@@ -125,7 +127,7 @@ def _explain_unknown_cause(
         return _advise_investigation(view, remedy, pods) if is_guess else remedy
     if unread and is_guess and view.from_input:
         todo = request_output(", to find the cause", several=len(unread) > 1)
-        return replace(remedy, todo=todo, commands=tuple(kubectl.log(view, str(pod.node)) for pod in unread))
+        return replace(remedy, todo=todo, commands=tuple(advice_commands.log(view, str(pod.node)) for pod in unread))
     return remedy
 
 
@@ -164,11 +166,11 @@ def _advise_investigation(view: ClusterView, remedy: Check, pods: Sequence[Pod])
     todo = f"find out why ovn-central does not start on {names}, and do not delete any database files"
     if not any(pod.node for pod in pods):
         todo = "find out why no node accepts the ovn-central pod, and do not delete any database files"
-    if init_container := next(filter(None, map(kubectl.find_failing_init_container, pods)), ""):
+    if init_container := next(filter(None, map(advice_commands.find_failing_init_container, pods)), ""):
         todo = (
             f"find out why the init container {init_container} fails on {names}, and do not delete any database files"
         )
-    describe = f"kubectl describe pod {kubectl.kubectl_with_namespace(view)} {word(pods[0].name)}"
+    describe = f"kubectl describe pod {advice_commands.kubectl_with_namespace(view)} {word(pods[0].name)}"
     read = {log.node for log in view.logs}
-    logs = (kubectl.log(view, pod.node) for pod in pods if pod.node and pod.node not in read and "" not in read)
+    logs = (advice_commands.log(view, pod.node) for pod in pods if pod.node and pod.node not in read and "" not in read)
     return replace(remedy, todo=todo, commands=(describe, *logs))

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod
 from harness.cluster.addresses import is_ip
 from harness.procedures.diagnosis.servers import pods_are_listed
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.util.quoting import Expression, clean, restrict_to_node, word
 
 DIRECTORY_IN_POD = "/etc/ovn"
@@ -36,12 +36,12 @@ def pod_on(view: ClusterView, node: str) -> Expression:
 
 def in_pod(view: ClusterView, node: str, command: str) -> str:
     """Return a command that runs ``command`` in the ovn-central container on ``node``."""
-    return lines.in_pod(view, pod_on(view, node), command)
+    return command_lines.in_pod(view, pod_on(view, node), command)
 
 
 def query_status(view: ClusterView, database: Database, node: str) -> str:
     """Return a command that prints the status of the server on ``node``."""
-    return lines.query_status(view, pod_on(view, node), database)
+    return command_lines.query_status(view, pod_on(view, node), database)
 
 
 def save_file(view: ClusterView, database: Database, node: str) -> str:
@@ -58,12 +58,14 @@ def set_files_aside(view: ClusterView, database: Database, node: str) -> tuple[s
     """
     pod = view.central_pod(node)
     if pod is not None and pod.phase == "Running" and not pod.reason:
-        command = in_pod(view, node, f"sh -c '{lines.set_aside(DIRECTORY_IN_POD, database)}'")
+        command = in_pod(view, node, f"sh -c '{command_lines.set_aside(DIRECTORY_IN_POD, database)}'")
         # Retry, because the container of a kicked server crash-loops.
         return (f"until {command}; do sleep 1; done" if not pod.ready else command,)
     if view.knows(Fact.DIRECTORY):
-        return _command_on_machine(view, database, node, lines.set_aside(word(view.directory), database))
-    return print_directory(view), *_command_on_machine(view, database, node, lines.set_aside("DIRECTORY", database))
+        return _command_on_machine(view, database, node, command_lines.set_aside(word(view.directory), database))
+    return print_directory(view), *_command_on_machine(
+        view, database, node, command_lines.set_aside("DIRECTORY", database)
+    )
 
 
 def _command_on_machine(view: ClusterView, database: Database, node: str, command: str) -> tuple[str, str]:
@@ -118,7 +120,7 @@ def restart_command(view: ClusterView, node: str, kept_databases: Sequence[Datab
     The command first verifies the files of the databases in ``kept_databases``, which the servers will reuse (see
     :func:`lines.restart_command`).
     """
-    return lines.restart_command(view, pod_on(view, node), kept_databases)
+    return command_lines.restart_command(view, pod_on(view, node), kept_databases)
 
 
 def wait_for_member(view: ClusterView, database: Database, host: str) -> str:

@@ -31,7 +31,7 @@ from harness.cluster.problem_tags import ForeignServer, ProblemKind
 from harness.procedures.advice_tags import (
     UnresponsivePod,
 )
-from harness.procedures.diagnosis import node_lists as lists
+from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
@@ -166,7 +166,7 @@ def manual_advice(view: ClusterView, database: Database, host: str) -> str:
     node = view.node_at(host)
     if node is not None and not node.ready and host in find_unqueried_voters(view, database):
         return advise_kubelet_restart(view, node)[0]
-    if node is None or not node.ready or lists.reconcile_commands(view, (host,)):
+    if node is None or not node.ready or node_lists.reconcile_commands(view, (host,)):
         return ""
     if any(hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)):
         return ""  # A pod that is missing from one database keeps failing its health check.
@@ -392,7 +392,7 @@ def _is_young(view: ClusterView, pod: Pod) -> bool:
 def _is_stopped_by_removal(view: ClusterView, node: Node) -> bool:
     """Return whether an incomplete removal has deleted the pod of ``node``, but neither database has kicked it."""
     pod = view.central_pod(node.name)
-    if not node.ready or (pod is not None and pod.active) or not lists.is_rollout_controlled(view):
+    if not node.ready or (pod is not None and pod.active) or not node_lists.is_rollout_controlled(view):
         return False
     return all(node.address in health.member_hosts(view, database) for database in DATABASES)
 
@@ -439,7 +439,7 @@ def check_new_node(view: ClusterView, node: Node, directory_files: tuple[str, ..
 def is_joining_member_restarting(view: ClusterView, node: Node) -> bool:
     """Return whether an unfinished run added ``node`` and the kubelet is still trying to start its pod."""
     pods = (pod for pod in nb_leader.starting_pods(view) if pod.node == node.name)
-    return lists.is_rollout_controlled(view) and any(nb_leader.node_ips_of(pod) == view.node_ips for pod in pods)
+    return node_lists.is_rollout_controlled(view) and any(nb_leader.node_ips_of(pod) == view.node_ips for pod in pods)
 
 
 def _check_not_kicked(view: ClusterView, node: Node) -> Check | None:

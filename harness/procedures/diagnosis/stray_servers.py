@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Mem
 from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice_tags import Advice
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact
 from harness.util.quoting import word
@@ -122,7 +122,10 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
     todo = f"allow TCP ports {ports} between {joiner.node} and the members in the firewalls, and it will join "
     todo += 'automatically. If the first command prints "open", the port is reachable, so check the log for '
     todo += "certificate errors"
-    commands = kubectl.in_pod(view, joiner.node, opened), kubectl.server_log_command(view, database, joiner.node)
+    commands = (
+        advice_commands.in_pod(view, joiner.node, opened),
+        advice_commands.server_log_command(view, database, joiner.node),
+    )
     return tag(todo, Advice.OPEN_PORTS), commands
 
 

@@ -18,7 +18,7 @@ from harness.cluster._timeouts import extend_timeout
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout, find_log_compaction
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
 from harness.util.phrases import join_names
@@ -48,8 +48,10 @@ def format_compaction(view: ClusterView, pod: str, database: Database, condition
 
     The condition must reject a server that is joining, because the request would crash it.
     """
-    compact = lines.in_pod(view, pod, f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}")
-    return f"if {lines.query_status(view, pod, database)} | {condition}; then {compact}; fi"
+    compact = command_lines.in_pod(
+        view, pod, f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
+    )
+    return f"if {command_lines.query_status(view, pod, database)} | {condition}; then {compact}; fi"
 
 
 @dataclass(frozen=True)
@@ -73,14 +75,14 @@ class CompactLog(Step):
         return " ".join(("compact_log", self.database.value, *map(word, self.down)))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        statuses = lines.query_all_statuses(self.database, view.namespace)
+        statuses = command_lines.query_all_statuses(self.database, view.namespace)
         healthy = f"{statuses}  # {CONDITION_PREFIX}every running server is a cluster member and knows the leader"
         caught_up = f"{healthy}, and has applied all entries"
         commands = []
         for role in ("follower", "leader"):
             is_member_in_role = f"grep -Ec '^(Status: cluster member|Role: {role})$' | grep -qx 2"
             compact = format_compaction(view, Expression("$p"), self.database, is_member_in_role)
-            commands += [caught_up, lines.in_each_pod(view.namespace, compact)]
+            commands += [caught_up, command_lines.in_each_pod(view.namespace, compact)]
         return (*commands, f"{healthy}, and no Log: starts at 2")
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:

@@ -13,7 +13,7 @@ from harness.cluster._ports.rows import PIN_OPTIONS
 from harness.cluster._ports.rules import SuspectPort
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, PortAccess, Reply, WaitTimeout, find_port_access
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._port_client import PortClient
 from harness.procedures.steps._port_comparison import compare_ports, compare_router_ports, drop_vips_with_port
 from harness.procedures.steps.base import Problem, Step
@@ -34,18 +34,18 @@ VIP_ADVICE = "kube-ovn-controller does not create it again, so re-create the Vip
 
 def format_delete_command(view: ClusterView, suspect: SuspectPort) -> str:
     """Return a command that deletes the port. It uses the UUID, so it cannot delete a newer port of the same name."""
-    return lines.run_on_leader(view, Database.NB, f"ovn-nbctl --if-exists lsp-del {word(suspect.port.uuid)}")
+    return command_lines.run_on_leader(view, Database.NB, f"ovn-nbctl --if-exists lsp-del {word(suspect.port.uuid)}")
 
 
 def format_release_command(view: ClusterView, suspect: SuspectPort) -> str:
     """Return a command that lets every node bind the port."""
     command = f"ovn-nbctl --if-exists remove Logical_Switch_Port {word(suspect.port.uuid)} options"
-    return lines.run_on_leader(view, Database.NB, f"{command} {' '.join(PIN_OPTIONS)}")
+    return command_lines.run_on_leader(view, Database.NB, f"{command} {' '.join(PIN_OPTIONS)}")
 
 
 def format_router_port_command(view: ClusterView, port: RouterPort) -> str:
     """Return a command that deletes the router port by its UUID."""
-    return lines.run_on_leader(view, Database.NB, f"ovn-nbctl --if-exists lrp-del {word(port.uuid)}")
+    return command_lines.run_on_leader(view, Database.NB, f"ovn-nbctl --if-exists lrp-del {word(port.uuid)}")
 
 
 def list_ports(label: str, suspects: Sequence[SuspectPort]) -> Iterator[str]:

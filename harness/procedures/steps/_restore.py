@@ -24,7 +24,7 @@ from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES
 from harness.cluster.backup_sources import select_sources
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentKind, with_comment
 from harness.util.quoting import clean, quote_path, word
@@ -100,7 +100,7 @@ def _require_same_installation(view: ClusterView, file: str, backup_id: str, cur
     if not backup_id or not current_id or backup_id == current_id:
         return
     set_identity = f"ovn-nbctl set NB_Global . options:{INSTALLATION_ID_OPTION}={word(backup_id)}"
-    set_identity = lines.in_pod(view, lines.find_leader_pod_name(view, Database.NB), set_identity)
+    set_identity = command_lines.in_pod(view, command_lines.find_leader_pod_name(view, Database.NB), set_identity)
     raise Refused(
         f"{file} belongs to a different cluster: "
         f"its {INSTALLATION_ID_OPTION} is {backup_id}, but this cluster's is {current_id}",
@@ -117,8 +117,8 @@ def _require_same_schema(
     # The suggested conversion must use the running server's schema. The schema file that OVN installs has
     # ephemeral columns, which clustered databases lack.
     schema, socket = f"ovn-{database}.ovsschema", f"unix:/var/run/ovn/ovn{database}_db.sock"
-    pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or lines.placeholder("POD")
-    get = lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
+    pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or command_lines.placeholder("POD")
+    get = command_lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
     commands, plain = _build_decompression(file, detect_compression(Path(file)))
     convert = " && ".join([*commands, f"ovsdb-tool convert {plain} {schema} {quote_path(f'{file}.converted')}"])
     todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
@@ -176,7 +176,9 @@ class CompareBackup(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         table = "NB_Global" if self.database is Database.NB else "SB_Global"
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
-        current = lines.run_on_leader(view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix")
+        current = command_lines.run_on_leader(
+            view, self.database, f"ovn-{self.database}ctl get {table} . options:mac_prefix"
+        )
         decompression, plain = _build_decompression(self.file)
         commands = [f"ovsdb-tool query {plain} {word(query)}", current]
         if decompression:  # The step must fail if the decompressed file is incomplete.
@@ -229,7 +231,7 @@ class RestoreBackup(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         socket = f"unix:/var/run/ovn/ovn{self.database}_db.sock"
-        restore = lines.in_pod(view, lines.find_leader_pod_name(view, self.database), "")
+        restore = command_lines.in_pod(view, command_lines.find_leader_pod_name(view, self.database), "")
         restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
         _, plain = _build_decompression(self.file)
         return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{plain}",)
@@ -378,7 +380,7 @@ class StageBackup(Step):
         return f"ovnswap-restore-{self.database}-{self.digest[:12]}.db"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
         _, file = _build_decompression(self.file)
         arguments = f'{directory} {self.database.file} {word(self.staged_name)} "$(wc -c <{file})"'
         where = (

@@ -21,7 +21,7 @@ from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.file_check import with_file_damage
 from harness.errors import StepFailed
 from harness.executor import Executor, can_check_files, check_member_file, explain_unverified_file
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._warnings import report_warning
 
 
@@ -150,7 +150,7 @@ def _check_files(
     if not errors:
         return unverified
     compactions = (f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}" for database in errors)
-    commands = " and ".join(f"`{lines.in_pod(view, pod.name, command)}`" for command in compactions)
+    commands = " and ".join(f"`{command_lines.in_pod(view, pod.name, command)}`" for command in compactions)
     raise StepFailed(
         "; ".join(f"the {database} file on {pod.node} is damaged: {error}" for database, error in errors.items()),
         why="the server runs from memory, and its next restart could lose acknowledged writes",

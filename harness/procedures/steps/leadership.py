@@ -13,7 +13,7 @@ from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.executor import Executor
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._northd_handover import hand_over_before_stop
 from harness.procedures.steps._polling import poll_for
 from harness.procedures.steps._transfer import request_transfer as request_transfer  # noqa: PLC0414
@@ -205,9 +205,9 @@ class KeepTogether(Goal):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod for pod in view.pods_of(CENTRAL) if pod.address == self.newcomer), None)
-        name = pod.name if pod is not None else lines.placeholder("NEW POD")
-        transfers = (lines.transfer_leadership(view, name, database) for database in DATABASES)
-        return (*transfers, *lines.await_checker(view))
+        name = pod.name if pod is not None else command_lines.placeholder("NEW POD")
+        transfers = (command_lines.transfer_leadership(view, name, database) for database in DATABASES)
+        return (*transfers, *command_lines.await_checker(view))
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         self.tend(executor, view)

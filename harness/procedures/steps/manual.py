@@ -15,8 +15,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
-from harness.procedures.steps import _rollout_forecast as rollout_forecast
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import _rollout_forecast, command_lines
 from harness.procedures.steps.base import Removal, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.projection import with_central_pods
@@ -81,7 +80,7 @@ class DeletePod(Step):
     done = "the ovn-central pod on {0.node} is deleted"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        delete = f"kubectl delete pod -n {word(view.namespace)} {word(lines.find_pod_name(view, self.node))}"
+        delete = f"kubectl delete pod -n {word(view.namespace)} {word(command_lines.find_pod_name(view, self.node))}"
         return (delete + f"  # {CONDITION_PREFIX}the node has no ovn-central pod" * (self.after(view) is not view),)
 
     def after(self, view: ClusterView) -> ClusterView:
@@ -166,13 +165,15 @@ class Leave(Removal):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         leave = f"ovn-appctl -t {self.database.control} cluster/leave {self.database.schema}"
-        return (lines.in_pod(view, lines.find_pod_name(view, self.node), leave),)
+        return (command_lines.in_pod(view, command_lines.find_pod_name(view, self.node), leave),)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         report = executor.status(self.database, self.node)
         if report.status is None:
             kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} <ID>"
-            raise StepFailed(f"{self.title}: {report.error}", todo=lines.run_on_leader(view, self.database, kick))
+            raise StepFailed(
+                f"{self.title}: {report.error}", todo=command_lines.run_on_leader(view, self.database, kick)
+            )
         return executor.kick(self.database, self.node, report.status.server_id)
 
 
@@ -213,7 +214,7 @@ class RestartRollout(Step):
         require_node_commands(executor).restart_rollout(self.kind, self.workload)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return rollout_forecast.forecast_new_template(forecast, self.workload)
+        return _rollout_forecast.forecast_new_template(forecast, self.workload)
 
 
 @dataclass(frozen=True)
@@ -334,7 +335,7 @@ class KickSilent(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema}"
         placeholder = "<ID of a server whose last msg is older than 1.5 election timers>"
-        return (lines.in_pod(view, lines.placeholder("LEADER POD"), f"{kick} {placeholder}"),)
+        return (command_lines.in_pod(view, command_lines.placeholder("LEADER POD"), f"{kick} {placeholder}"),)
 
     def silent(self, view: ClusterView) -> tuple[str, tuple[ServerEntry, ...]] | None:
         """Return the leader's node and the members that it has not heard from.

@@ -15,7 +15,7 @@ from harness.cluster.placement import find_unlabelled_members, is_reserved
 from harness.cluster.problem_tags import SetBy
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._daemonset_commands import DaemonSetCommands
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
@@ -71,9 +71,13 @@ class ClearFiles(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if view.knows(Fact.DIRECTORY):
-            return (lines.on_node(self.node, self.address, lines.set_aside(word(self.directory), *DATABASES)),)
+            return (
+                command_lines.on_node(
+                    self.node, self.address, command_lines.set_aside(word(self.directory), *DATABASES)
+                ),
+            )
         path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
-        printed = lines.set_aside(path, *DATABASES) + '{"\\n"}'
+        printed = command_lines.set_aside(path, *DATABASES) + '{"\\n"}'
         print_command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='{printed}'"
         instruction = f"then run the printed command on {clean(self.node)}"
         return (with_comment(print_command, instruction, CommentKind.INSTRUCTION),)
@@ -144,7 +148,7 @@ class AwaitPodOn(Goal):
     changed = "NEWCOMER-LATE"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (lines.list_pods_on(view, self.node),)
+        return (command_lines.list_pods_on(view, self.node),)
 
     def pending(self, view: ClusterView) -> str | None:
         if (pod := view.central_pod(self.node)) is None or pod.terminating:

@@ -11,7 +11,7 @@ from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._northd_handover import follow_leaders
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
@@ -55,12 +55,12 @@ class Backup(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if self.source:
             path = f"{clean(self.source)}-{self.database.file}"
-            pod = lines.find_pod_name(view, self.source)
-            backup = lines.copy_database_out(view, pod, self.database, path)
+            pod = command_lines.find_pod_name(view, self.source)
+            backup = command_lines.copy_database_out(view, pod, self.database, path)
             if self._is_skipped_if_down:
-                return (lines.skip_backup_if_down(view, pod, self.database, backup),)
+                return (command_lines.skip_backup_if_down(view, pod, self.database, backup),)
             return (backup,)
-        return (lines.run_via_plugin(view, self.database, "backup"),)
+        return (command_lines.run_via_plugin(view, self.database, "backup"),)
 
     def satisfied(self, view: ClusterView) -> bool:
         if not self._is_skipped_if_down:
@@ -84,7 +84,7 @@ class Backup(Step):
         report = view.report(self.database, self.source)
         if report is not None and report.status is None:  # Without a leader, the liveness probe restarts the pod.
             seen = f"the {self.database} server on {self.source} does not respond"
-            pod = word(lines.find_pod_name(view, self.source))
+            pod = word(command_lines.find_pod_name(view, self.source))
             return Problem(seen, todo=f"check its pod: kubectl describe pod -n {word(view.namespace)} {pod}")
         return None
 
@@ -191,14 +191,16 @@ class Remove(Removal, Goal):
         others = [pod.name for pod in pods if pod.ready and pod.address in health.live_hosts(view, self.database)]
         # A predicted view has the original statuses, which lack a member that an earlier step has added.
         started = [pod.name for pod in pods if pod.ready and (pod.ready_since or 0.0) > view.at]
-        pod = [*leader_pods, *others, *started, lines.placeholder("LEADER POD")][0]
-        sid = self._find_reported_id(view, entry) or (entry.sid4 if entry is not None else lines.placeholder("ID"))
+        pod = [*leader_pods, *others, *started, command_lines.placeholder("LEADER POD")][0]
+        sid = self._find_reported_id(view, entry) or (
+            entry.sid4 if entry is not None else command_lines.placeholder("ID")
+        )
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema} {word(sid)}"
-        status = lines.query_status(view, pod, self.database)
+        status = command_lines.query_status(view, pod, self.database)
         condition = f"neither this member nor any other lists {clean(self.address)}"
         if self.database is Database.NB:
             condition = f"{clean(self.address)} is no longer listed by the leader (do not wait for the followers)"
-        return lines.in_pod(view, pod, kick), f"{status}  # {CONDITION_PREFIX}{condition}"
+        return command_lines.in_pod(view, pod, kick), f"{status}  # {CONDITION_PREFIX}{condition}"
 
     def _find_ignored_hosts(self, view: ClusterView) -> set[str]:
         """Return the hosts whose health is ignored, which always include the old node.
@@ -354,7 +356,9 @@ class AwaitNotReady(Goal):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if (pod := view.central_pod(self.node)) is None or pod.phase == "Pending":  # Only Running pods are looked up.
-            return (f"{lines.list_pods_on(view, self.node)}  # {CONDITION_PREFIX}the pod is NotReady or deleted",)
+            return (
+                f"{command_lines.list_pods_on(view, self.node)}  # {CONDITION_PREFIX}the pod is NotReady or deleted",
+            )
         where, name = f"-n {word(view.namespace)}", word(pod.name)
         # The pod stays Ready if its servers have bootstrapped their own cluster. Delete it in that case, because the
         # node is no longer a member.
@@ -400,7 +404,7 @@ class AwaitInOrder(Step):
         return " ".join(("look", *nodes, "--", *down) if first else ("in_order", *down))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        nb, sb = (lines.query_all_statuses(database, view.namespace) for database in DATABASES)
+        nb, sb = (command_lines.query_all_statuses(database, view.namespace) for database in DATABASES)
         healthy = "every server is a cluster member, each database has one leader, and Connections: has no parentheses"
         return nb, f"{sb}  # {CONDITION_PREFIX}{healthy}"
 

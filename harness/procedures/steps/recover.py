@@ -18,7 +18,7 @@ from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, check_conversion
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._restore import CompareBackup as CompareBackup  # noqa: PLC0414
 from harness.procedures.steps._restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
@@ -58,7 +58,7 @@ def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *a
 
     The script receives ``directory`` as ``$1``, followed by ``arguments``, of which the first is the file.
     """
-    path = word(directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
+    path = word(directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
     command = f"sh -c {word(as_one_line(CHECK_CONVERSION + then))} sh {path} {' '.join(map(word, arguments))}"
     where = f"on {clean(node)}, in a container of the {CENTRAL} image with the database directory mounted"
     return with_comment(command, where, CommentKind.LOCATION)
@@ -92,7 +92,7 @@ class CheckCopy(Step):
         todo = "fix this error and rerun this command, or select another copy with --copy"
         if not self.source and self.node in dict(view.statuses(self.database)):
             compact = f"ovn-appctl -t {self.database.control} ovsdb-server/compact {self.database.schema}"
-            command = lines.in_pod(view, lines.find_pod_name(view, self.node), compact)
+            command = command_lines.in_pod(view, command_lines.find_pod_name(view, self.node), compact)
             todo += (
                 f". If the log has a gap, do not restart the server, and rewrite the file from its memory: {command}"
             )
@@ -279,7 +279,7 @@ class AwaitBootstrap(Goal):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         # Only one pod exists at this point, so the Deployment identifies it.
-        status = lines.query_status(view, f"deployment/{CENTRAL}", self.database)
+        status = command_lines.query_status(view, f"deployment/{CENTRAL}", self.database)
         pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL}"
         return (f"{status}; {pods}  # {CONDITION_PREFIX}the output shows Role: leader, or RESTARTS is not 0",)
 
@@ -306,7 +306,7 @@ class AwaitLeader(Goal):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         # Only one pod exists at this point, so the Deployment identifies it.
-        status = lines.query_status(view, f"deployment/{CENTRAL}", self.database)
+        status = command_lines.query_status(view, f"deployment/{CENTRAL}", self.database)
         return (f"{status}  # {CONDITION_PREFIX}the output shows Role: leader",)
 
     def pending(self, view: ClusterView) -> str | None:

@@ -24,7 +24,7 @@ from harness.cluster.problem_tags import ProblemKind, StaleMembers
 from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
 from harness.procedures.steps.leadership import check_restart_keeps_quorum, find_leader_hosts, transfer_leadership_away
@@ -155,7 +155,7 @@ def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases
     files = cache(executor.files)
     unread = unread_files(view, files(node), databases)
     if any(problem.name in ("", *(database.file for database in databases)) for problem in unread):
-        rename = lines.set_aside(word(view.directory), *databases)
+        rename = command_lines.set_aside(word(view.directory), *databases)
         raise StepFailed(
             f"failed to read the database files on {node}: {'; '.join(map(str, unread))}",
             why="their content is unknown, so they were left in place",
@@ -183,9 +183,8 @@ class AwaitReturn(Step):
     call = "wait_back {0.address}"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (
-            f"{lines.list_pods_on(view, self.node)} --watch  # {CONDITION_PREFIX}the pod is Ready, for up to a minute",
-        )
+        list_pods = command_lines.list_pods_on(view, self.node)
+        return (f"{list_pods} --watch  # {CONDITION_PREFIX}the pod is Ready, for up to a minute",)
 
     def satisfied(self, view: ClusterView) -> bool:
         return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
@@ -218,16 +217,19 @@ class RemoveStale(Goal):
     phase = PlanPhase.KICK
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        pod = lines.find_leader_pod_name(view, self.database)
+        pod = command_lines.find_leader_pod_name(view, self.database)
         old = [
             word(self._find_server_id(view, entry)) for entry in find_stale_entries(view, self.database, self.address)
         ]
         kick = f"ovn-appctl -t {self.database.control} cluster/kick {self.database.schema}"
-        kicks = [lines.in_pod(view, pod, f"{kick} {sid}") for sid in old or [word(lines.placeholder("OLD ID"))]]
+        kicks = [
+            command_lines.in_pod(view, pod, f"{kick} {sid}")
+            for sid in old or [word(command_lines.placeholder("OLD ID"))]
+        ]
         return (
             *kicks,
             (
-                f"{lines.query_status(view, pod, self.database)}  # "
+                f"{command_lines.query_status(view, pod, self.database)}  # "
                 f"{CONDITION_PREFIX}the kicked server IDs are no longer listed"
             ),
         )
@@ -345,12 +347,16 @@ class SetAside(Step):
                 until = (
                     f"the leader of {db} is {' or '.join(sorted(allowed or ()))}; otherwise {self.node} cannot rejoin"
                 )
-                commands += [lines.transfer_leadership(view, pod, db) for pod in pods]
-                commands.append(f"{lines.query_leader_status(view, db)}  # {CONDITION_PREFIX}{clean(until)}")
+                commands += [command_lines.transfer_leadership(view, pod, db) for pod in pods]
+                commands.append(f"{command_lines.query_leader_status(view, db)}  # {CONDITION_PREFIX}{clean(until)}")
         if (pod := view.central_pod(self.node)) is not None and pod.phase == "Running" and pod.ready:
-            return *commands, lines.in_pod(view, pod.name, f"sh -c '{lines.set_aside('/etc/ovn', self.database)}'")
-        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else lines.placeholder("DIRECTORY")
-        return *commands, lines.on_node(self.node, self.address, lines.set_aside(directory, self.database))
+            return *commands, command_lines.in_pod(
+                view, pod.name, f"sh -c '{command_lines.set_aside('/etc/ovn', self.database)}'"
+            )
+        directory = word(self.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
+        return *commands, command_lines.on_node(
+            self.node, self.address, command_lines.set_aside(directory, self.database)
+        )
 
     def satisfied(self, view: ClusterView) -> bool:
         return _has_rejoined(view, self.database, self.address)
@@ -408,9 +414,12 @@ class RestartPod(Step):
     phase = PlanPhase.ROLL
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        pod = lines.find_pod_name(view, self.node)
+        pod = command_lines.find_pod_name(view, self.node)
         kept = [db for db in DATABASES if db.value not in self.databases]
-        return (*(lines.transfer_leadership(view, pod, db) for db in kept), lines.restart_command(view, pod, kept))
+        return (
+            *(command_lines.transfer_leadership(view, pod, db) for db in kept),
+            command_lines.restart_command(view, pod, kept),
+        )
 
     def satisfied(self, view: ClusterView) -> bool:
         return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
@@ -455,7 +464,7 @@ class AwaitVoter(Goal):
         return " ".join(("wait_voter", *map(word, (self.address, *self.down))))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        return (lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)
+        return (command_lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)
 
     def pending(self, view: ClusterView) -> str | None:
         missing = [database for database in DATABASES if not health.is_voter(view, database, self.address)]

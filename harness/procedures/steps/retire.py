@@ -14,7 +14,7 @@ from typing import ClassVar
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import lookup_arguments
 from harness.executor import Capability, Executor, NodeCommands, Reply
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, Problem, Step, require_node_arguments
 from harness.procedures.steps.manual import DeleteNode, Drain, require_node_commands
 from harness.procedures.steps.nodes import find_possible_memberships, is_node_ready
@@ -83,11 +83,11 @@ class StopMachine(Goal):
     on_node = True
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        crictl = lines.on_node(self.node, self.address, "crictl rm -f $(crictl ps -q --name openvswitch)")
+        crictl = command_lines.on_node(self.node, self.address, "crictl rm -f $(crictl ps -q --name openvswitch)")
         return (
-            lines.on_node(self.node, self.address, "systemctl stop kubelet"),
+            command_lines.on_node(self.node, self.address, "systemctl stop kubelet"),
             f"{crictl}; with Docker: systemctl stop docker",
-            lines.on_node(self.node, self.address, f"rm -rf {' '.join(LEFTOVER_PATHS)}"),
+            command_lines.on_node(self.node, self.address, f"rm -rf {' '.join(LEFTOVER_PATHS)}"),
         )
 
     def undo(self, view: ClusterView) -> str:
@@ -124,8 +124,8 @@ class RemoveChassis(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.node != self.node), None)
         column, table, match = lookup_arguments(self.node)
-        where = pod or lines.placeholder("A POD")
-        sbctl = lines.in_pod(view, where, "ovn-sbctl --no-leader-only")
+        where = pod or command_lines.placeholder("A POD")
+        sbctl = command_lines.in_pod(view, where, "ovn-sbctl --no-leader-only")
         find = f"{sbctl} --bare --columns={column} find {table} {word(match)}"
         return (f"for c in $({find}); do {sbctl} chassis-del $c; done",)
 

@@ -35,8 +35,7 @@ from harness.cluster.placement import is_reserved
 from harness.cluster.problem_tags import SetBy
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
-from harness.procedures.steps import _rollout_forecast as rollout_forecast
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import _rollout_forecast, command_lines
 from harness.procedures.steps._leader_check import recheck_leaders
 from harness.procedures.steps._transfer import postpone_slow_transfers
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
@@ -153,7 +152,7 @@ class PauseRollout(Step):
         return f"{super().done_when(view)}{remark}"
 
     def undo(self, view: ClusterView) -> str:
-        return lines.rollout_command(view, "resume", self.workload)
+        return command_lines.rollout_command(view, "resume", self.workload)
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
@@ -163,7 +162,7 @@ class PauseRollout(Step):
         executor.pause(self.workload)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast, rollout_forecast.update_rollout(forecast, self.workload, paused=True))
+        return Impact(forecast, _rollout_forecast.update_rollout(forecast, self.workload, paused=True))
 
 
 def pause_rollout(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
@@ -175,7 +174,7 @@ def pause_rollout(executor: Executor, view: ClusterView, workload: str = CENTRAL
         raise StepFailed(
             f"failed to pause the rollout of {workload}: {seen}",
             why="the members will keep restarting without Raft health checks",
-            todo=f"pause it immediately: {lines.rollout_command(view, 'pause', workload)}",
+            todo=f"pause it immediately: {command_lines.rollout_command(view, 'pause', workload)}",
         ) from None
 
 
@@ -214,7 +213,7 @@ class ResumeRollout(Step):
 
     def impact(self, forecast: Forecast) -> Impact:
         # The precondition ensures that no outdated pod is left to restart.
-        after = rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
+        after = _rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
         return Impact(forecast, after)
 
 
@@ -278,7 +277,7 @@ class KeepPodForLast(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         kept_pod = view.central_pod(self.node)
-        return lines.delete_last_commands(view, kept_pod, self.older(view)) if kept_pod is not None else ()
+        return command_lines.delete_last_commands(view, kept_pod, self.older(view)) if kept_pod is not None else ()
 
     def undo(self, view: ClusterView) -> str:
         if (kept_pod := view.central_pod(self.node)) is None or not rollout_order.may_have_deletion_cost(view):
@@ -477,7 +476,9 @@ class RollNextPod(Step):
         if new_node is not None:
             new = replace(new, name=make_pod_placeholder(new_node.name), node=new_node.name, address=new_node.address)
         elif self.takes_away(victim):
-            new = replace(new, name=lines.placeholder("NEW POD"), node=None, address=None, phase="Pending", ready=False)
+            new = replace(
+                new, name=command_lines.placeholder("NEW POD"), node=None, address=None, phase="Pending", ready=False
+            )
         # If several pods rank equally for deletion, it is unknown which of them remain, so forget their Ready times.
         tied = () if rollout_order.is_deletion_order_certain(view, victim) else rollout_order.tied_pods(view, victim)
         pods = (replace(pod, ready_since=None) if pod in tied else pod for pod in view.pods_of(CENTRAL))
@@ -489,7 +490,9 @@ class RollNextPod(Step):
             view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None
         )
         removes_old_pod = self.takes_away(victim)
-        commands = lines.roll_one_pod_commands(view, victim, None if removes_old_pod else awaited_node, self.newcomer)
+        commands = command_lines.roll_one_pod_commands(
+            view, victim, None if removes_old_pod else awaited_node, self.newcomer
+        )
         if removes_old_pod:
             return commands
         # Wait for minReadySeconds before checking the status. Otherwise, the next resume would delete its pod only
@@ -498,7 +501,9 @@ class RollNextPod(Step):
         return (
             *commands,
             *delay,
-            lines.poll_status_until(view, f"{self.newcomer or 'every server'} is a caught-up voter in nb and sb"),
+            command_lines.poll_status_until(
+                view, f"{self.newcomer or 'every server'} is a caught-up voter in nb and sb"
+            ),
         )
 
     def takes_away(self, victim: Pod | None) -> bool:
@@ -719,8 +724,8 @@ class RollNextPod(Step):
 
     def impact(self, forecast: Forecast) -> Impact:
         impact = self._forecast_replacement(forecast)
-        after = rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
-        return Impact(impact.during, rollout_forecast.finish_rollout(after) if self.number == self.total else after)
+        after = _rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
+        return Impact(impact.during, _rollout_forecast.finish_rollout(after) if self.number == self.total else after)
 
     def _forecast_replacement(self, forecast: Forecast) -> Impact:
         """Forecast the replacement of one pod. The new node can join only if NODE_IPS lists it."""

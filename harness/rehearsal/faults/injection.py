@@ -28,8 +28,7 @@ from harness.procedures.plan import is_guarded
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults import catalogue as fault_catalogue
-from harness.rehearsal.faults import partial_heal, second_operator
+from harness.rehearsal.faults import catalogue, partial_heal, second_operator
 from harness.rehearsal.faults._tolerance import ToleranceWatch
 from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
 from harness.rehearsal.faults.context import FaultContext, fault_context
@@ -83,7 +82,7 @@ class InjectedFault:
         self.context = moment
         self.changed = False
         self._lab = lab
-        fault = fault_catalogue.get_fault(hit.trouble)
+        fault = catalogue.get_fault(hit.trouble)
         delay = max((after for after, kind in fault.faults if kind is FaultKind.NODE_DOWN), default=0.0)
         self._harmless_until = lab.now() + delay
         self._latent: list[tuple[Fault, int]] = []
@@ -113,7 +112,7 @@ class InjectedFault:
         The result is always False for operator faults that are not in :data:`INSTANT_INTERFERENCE`, because they can
         take effect until the run ends.
         """
-        operator_fault = fault_catalogue.get_fault(self.planned.trouble).hands
+        operator_fault = catalogue.get_fault(self.planned.trouble).hands
         return not (self.changed or self._latent) and (operator_fault is None or operator_fault in INSTANT_INTERFERENCE)
 
     def had_effect(self) -> bool:
@@ -182,11 +181,11 @@ class FaultInjector(ExecutorWrapper):
         self._healed = False
         self._faults_end_at = 0.0
         for planned in case.hits:
-            missing = sorted(kind.value for kind in fault_catalogue.get_fault(planned.trouble).kinds - lab.faults)
+            missing = sorted(kind.value for kind in catalogue.get_fault(planned.trouble).kinds - lab.faults)
             if missing:
                 todo = "choose another fault, or use --backend sim"
                 raise BadInput(f"{lab.name} cannot inject {', '.join(missing)} on this machine", todo=todo)
-        for kind in dict.fromkeys(fault.setup_fault for fault in fault_catalogue.FAULTS.values()):
+        for kind in dict.fromkeys(fault.setup_fault for fault in catalogue.FAULTS.values()):
             if kind is not None and kind in lab.faults:
                 lab.inject(Fault(kind, tuple(node.name for node in self._automation.view.nodes)))
 
@@ -444,8 +443,8 @@ class FaultInjector(ExecutorWrapper):
         raise NoEffect
 
     def _inject(self, planned: PlannedFault) -> None:
-        fault, node = fault_catalogue.get_fault(planned.trouble), self._resolve_node(planned)
-        if fault.hands is None and not node and planned.node in fault_catalogue.RAFT_ROLES:
+        fault, node = catalogue.get_fault(planned.trouble), self._resolve_node(planned)
+        if fault.hands is None and not node and planned.node in catalogue.RAFT_ROLES:
             self._timeline.log_event(self._lab.now(), f"{fault.name} waits until a node has the role {planned.node}")
             self._awaiting_role.append(planned)
             return
@@ -457,7 +456,7 @@ class FaultInjector(ExecutorWrapper):
             self._inject_node_fault(fault, injected, node)
         elif fault.hands is OperatorFault.NODE_DELETED:
             self._delete_old_node(injected)
-        elif fault in fault_catalogue.COMMAND_FAULTS:
+        elif fault in catalogue.COMMAND_FAULTS:
             self._break_command(fault, injected)
         else:
             self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
@@ -505,7 +504,7 @@ class FaultInjector(ExecutorWrapper):
                 return
         self.affected_nodes.update(dict.fromkeys(targets))
         self._context.forgiven |= {item.address for item in self._lab.view().nodes if item.name in targets}
-        if named_fault in fault_catalogue.MISCONFIGURATIONS:
+        if named_fault in catalogue.MISCONFIGURATIONS:
             self._context.faults_end_at = math.inf  # No procedure can make a join finish until the ports are open.
         if partial_heal.is_lasting(named_fault.kinds):
             self._broken_nodes.update(dict.fromkeys(targets))

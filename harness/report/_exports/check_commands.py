@@ -16,7 +16,7 @@ from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_lead
 from harness.cluster.client_ports.script import PROBE_SCRIPT
 from harness.cluster.health import majority
 from harness.procedures.safety_rules import LEADERS_LISTED, SafetyRule
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.util.quoting import Expression, clean, word
 
 STOP_PREFIX = "STOP: "
@@ -95,7 +95,7 @@ def _in_pods_on(view: ClusterView, nodes: Sequence[str], command: str, *, is_rea
 def _query_statuses(
     view: ClusterView, nodes: Sequence[str], databases: Sequence[Database], *, is_ready: bool = False
 ) -> str:
-    queries = "; ".join(lines.query_status(view, _EACH_POD, database) for database in databases)
+    queries = "; ".join(command_lines.query_status(view, _EACH_POD, database) for database in databases)
     return _in_pods_on(view, nodes, queries, is_ready=is_ready)
 
 
@@ -138,7 +138,7 @@ def is_removed_by_leader(view: ClusterView, nodes: Sequence[str], database: Data
     Until then, the leader's status has the address in the line ``Removing server``.
     """
     patterns = _format_patterns(("Role: leader", f":[{address}]:", f":{address}:"))
-    summary = f"{lines.query_status(view, _EACH_POD, database)} | grep -oF {patterns} | tr -d '\\n'; echo"
+    summary = f"{command_lines.query_status(view, _EACH_POD, database)} | grep -oF {patterns} | tr -d '\\n'; echo"
     return f"{_in_pods_on(view, nodes, summary)} | grep -cx 'Role: leader' | grep -qx 1"
 
 
@@ -147,7 +147,7 @@ def has_no_leader(view: ClusterView, databases: Sequence[Database], ignored_clus
 
     A server that does not respond passes the test, because most servers are down during a recovery.
     """
-    queries = "; ".join(lines.query_status(view, _EACH_POD, database) for database in databases)
+    queries = "; ".join(command_lines.query_status(view, _EACH_POD, database) for database in databases)
     pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o name"
     roles = f"{pods} | while read -r p; do {queries}; done | grep -E '^(Cluster ID|Role):'"
     clusters = f"{roles} | grep -B 1 '^Role: leader' | grep '^Cluster ID:'"
@@ -164,7 +164,7 @@ def are_pods_gone(view: ClusterView, nodes: Sequence[str]) -> str:
 def are_files_intact(view: ClusterView, pod: str, databases: Sequence[Database] = DATABASES) -> str:
     """Return a test that the files of ``databases`` in ``pod`` pass ``ovsdb-tool check-cluster``."""
     script = _CHECK_FILES.replace("@DATABASES@", " ".join(database.value for database in databases))
-    return lines.in_pod(view, pod, f"sh -c '{as_one_line(script)}'")
+    return command_lines.in_pod(view, pod, f"sh -c '{as_one_line(script)}'")
 
 
 def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: Sequence[str]) -> str:
@@ -173,7 +173,7 @@ def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: 
     The test prints every result. A probe that could not run is printed too, but does not fail the test.
     """
     script = f"sh -c '{as_one_line(PROBE_SCRIPT)}' sh {' '.join(map(word, addresses))}"
-    probe = f'{lines.in_pod(view, _EACH_POD, script)} || echo "from $p: not checked"'
+    probe = f'{command_lines.in_pod(view, _EACH_POD, script)} || echo "from $p: not checked"'
     results = _in_pods_on(view, sources, probe)
     return f'results=$({results}); echo "${{results:-no pod found: not checked}}"; ! echo "$results" | grep -q blocked:'
 
@@ -218,7 +218,7 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
 def is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
     """Return a test that a server outside ``nodes`` reports that it is the leader of ``database``."""
     pods = f"{_list_running_pods(view)} | grep -vF {_format_node_patterns(nodes)}"
-    statuses = f"{pods} | while read -r p rest; do {lines.query_status(view, _EACH_POD, database)}; done"
+    statuses = f"{pods} | while read -r p rest; do {command_lines.query_status(view, _EACH_POD, database)}; done"
     return f"{statuses} | grep -c '^Role: leader' | grep -qx 1"
 
 
@@ -237,20 +237,22 @@ def move_leader_off(
     Only a leader on another node ends the attempts early. On a release that is known to be affected, the command fails
     if it finds no such leader, because leadership would then have to move while another member is down.
     """
-    is_leader = f"{lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
+    is_leader = f"{command_lines.query_status(view, _EACH_POD, database)} | grep -q '^Role: leader'"
     if not can_transfer_stop_leader(view):
-        transfers = _in_pods_on(view, nodes, f"{is_leader} && {lines.transfer_leadership(view, _EACH_POD, database)}")
+        transfers = _in_pods_on(
+            view, nodes, f"{is_leader} && {command_lines.transfer_leadership(view, _EACH_POD, database)}"
+        )
         return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
     wait = wait_until(are_following(view, members, DATABASES, is_ready=True))
     # Move both databases, because the other one would need an election if the container exited. If pods need the
     # leader of nb to start, nb moves alone (see harness.cluster._transfer_risk.select_databases).
     databases = (database,) if nb_leader.is_required_at_start(view) else DATABASES
-    transfers = "; ".join(lines.transfer_leadership(view, _EACH_POD, selected) for selected in databases)
+    transfers = "; ".join(command_lines.transfer_leadership(view, _EACH_POD, selected) for selected in databases)
     from_one_node = _in_pods_on(view, nodes, f"{is_leader} || continue; {transfers}; break")
     pause = f"sleep {CHECKER_ROUND}"
     if outdated:
         script = word(_northd_lock.build_northd_script(*_northd_lock.REQUEUE))
-        requeue = _in_pods_on(view, outdated, lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
+        requeue = _in_pods_on(view, outdated, command_lines.in_pod(view, _EACH_POD, f"sh -c {script}"))
         pause = f"sleep 1; {requeue}; {pause}"
     has_moved = is_leader_elsewhere(view, nodes, database)
     loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {has_moved} && break; {from_one_node}; {pause}; done"
@@ -268,6 +270,6 @@ def move_leader_off(
 def wait_for_server_stop(view: ClusterView, node: str) -> str:
     """Return a command that waits up to a minute until the nb server in the terminating pod on ``node`` has stopped."""
     pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep ' Terminating '"
-    query = lines.query_status(view, _EACH_POD, Database.NB)
+    query = command_lines.query_status(view, _EACH_POD, Database.NB)
     statuses = f"{pods} | {_select_nodes([node])} | while read -r p rest; do {query}; done"
     return f"for try in $(seq 60); do {statuses} | grep ^Role: || break; sleep 1; done"

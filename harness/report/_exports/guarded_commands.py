@@ -10,13 +10,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
 from harness.cluster._transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
 from harness.cluster.placement import is_reserved
-from harness.procedures import safety_rules as rules
-from harness.procedures import steps
+from harness.procedures import safety_rules, steps
 from harness.procedures.safety_rules import SafetyRule
-from harness.procedures.steps import Step
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import Step, command_lines
 from harness.procedures.steps.command_comments import PodDeletion
-from harness.report._exports import check_commands as checks
+from harness.report._exports import check_commands
 from harness.report._exports.leader_files import TransferLoop, add_leader_file_checks
 from harness.util.quoting import clean
 from harness.util.tagged_text import find_tag, tag
@@ -28,10 +26,13 @@ def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[
     Each added line is tagged with its :class:`SafetyRule`, and has its purpose as a trailing comment.
     """
     guarded = add_leader_file_checks(step, view, _add_own_checks(step, view, commands), _find_serving_pods(view))
-    if not (guarded and isinstance(step, rules.LOCK_FREE.steps)):
+    if not (guarded and isinstance(step, safety_rules.LOCK_FREE.steps)):
         return guarded
     problem = "another run or a node's stop holds the lock -> wait, or check it with ovnswap lock show"
-    return (_test(rules.LOCK_FREE, checks.is_lock_free(view), "check that the lock is free", problem), *guarded)
+    return (
+        _test(safety_rules.LOCK_FREE, check_commands.is_lock_free(view), "check that the lock is free", problem),
+        *guarded,
+    )
 
 
 def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[str, ...]:
@@ -44,12 +45,12 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> t
             return tuple(_guard_kick(step, view, commands))
         case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
             # Use one line, because lint would not notice if a separate wait were removed.
-            line = " && ".join((checks.wait_until(checks.are_pods_updated(view)), *commands))
-            return (_describe(rules.RESUME_UPDATED, line, "wait until no running pod is outdated, then resume"),)
+            line = " && ".join((check_commands.wait_until(check_commands.are_pods_updated(view)), *commands))
+            return (_describe(safety_rules.RESUME_UPDATED, line, "wait until no running pod is outdated, then resume"),)
         case steps.ConfirmAddresses():
             problem = f"NODE_IPS is not {step.value} -> stop the tool that sets it, then create a new plan"
-            test = checks.has_node_ips(view, step.value)
-            unchanged = _test(rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem)
+            test = check_commands.has_node_ips(view, step.value)
+            unchanged = _test(safety_rules.ADDRESSES_KEPT, test, "check that NODE_IPS is unchanged", problem)
             return (*commands, unchanged, *_build_final_checks(step, view))
     return (*_build_preconditions(step, view), *commands)
 
@@ -64,7 +65,9 @@ def _build_final_checks(step: steps.ConfirmAddresses, view: ClusterView) -> Iter
         return
     allowed = None if is_reserved(view.label[0]) else members
     problem = f"a member lacks the {CENTRAL} label, or another node has it -> fix the labels"
-    yield _test(rules.NODE_LABELED, checks.are_labeled(view, members, allowed), "check the node labels", problem)
+    yield _test(
+        safety_rules.NODE_LABELED, check_commands.are_labeled(view, members, allowed), "check the node labels", problem
+    )
     yield from check_client_ports(view, [node.address for node in view.nodes if node.address not in step.addresses])
 
 
@@ -74,9 +77,9 @@ def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
         case steps.MakeRoom():
             yield from _guard_make_room(step, view)
         case steps.ClearFiles():
-            yield from _check_not_member(rules.MEMBER_FILES_KEPT, view, step.address)
+            yield from _check_not_member(safety_rules.MEMBER_FILES_KEPT, view, step.address)
         case steps.DrainNode() | steps.StopMachine() | steps.ForgetNode():
-            yield from _check_not_member(rules.RETIRE_NON_MEMBER, view, step.address)
+            yield from _check_not_member(safety_rules.RETIRE_NON_MEMBER, view, step.address)
         case steps.RemoveStale():
             yield from _guard_repair(view, (step.database,), (step.address, *step.down))
         case steps.RestartPod():
@@ -96,11 +99,11 @@ def _describe(rule: SafetyRule, command: str, purpose: str) -> str:
 
 
 def _test(rule: SafetyRule, test: str, purpose: str, problem: str) -> str:
-    return _describe(rule, checks.stop_unless(test, rule, problem), f"{purpose}, and stop if this prints STOP")
+    return _describe(rule, check_commands.stop_unless(test, rule, problem), f"{purpose}, and stop if this prints STOP")
 
 
 def _wait(rule: SafetyRule, test: str, condition: str) -> str:
-    return _describe(rule, checks.wait_until(test), f"wait until {condition}")
+    return _describe(rule, check_commands.wait_until(test), f"wait until {condition}")
 
 
 # -- The nodes that a check names --
@@ -145,10 +148,12 @@ def _wait_for_members(view: ClusterView, nodes: Sequence[str], *, are_all_member
     if not nodes:
         return
     if are_all_members:
-        test = checks.are_all_healthy(view, nodes)
+        test = check_commands.are_all_healthy(view, nodes)
     else:
-        test = checks.are_following(view, nodes, DATABASES, is_ready=True)
-    yield _wait(rules.OTHERS_HEALTHY, test, f"the pods on {', '.join(nodes)} are Ready and their servers are healthy")
+        test = check_commands.are_following(view, nodes, DATABASES, is_ready=True)
+    yield _wait(
+        safety_rules.OTHERS_HEALTHY, test, f"the pods on {', '.join(nodes)} are Ready and their servers are healthy"
+    )
 
 
 def _check_pods_can_return(view: ClusterView, pods: Sequence[Pod], tolerated: Iterable[str] = ()) -> Iterator[str]:
@@ -161,29 +166,29 @@ def _check_pods_can_return(view: ClusterView, pods: Sequence[Pod], tolerated: It
         return
     addresses, nodes = [pod.address or "" for pod in returning], [pod.node or "" for pod in returning]
     yield _test(
-        rules.ADDRESS_LISTED,
-        checks.are_addresses_listed(view, addresses),
+        safety_rules.ADDRESS_LISTED,
+        check_commands.are_addresses_listed(view, addresses),
         f"check that NODE_IPS lists {' and '.join(addresses)}",
         "NODE_IPS lacks a member, whose new pod could not start -> stop the tool that sets it, then create a new plan",
     )
     allowed = [*dict.fromkeys([*_find_listed_nodes(view), *(node.name for node in view.labelled()), *tolerated])]
     yield _test(
-        rules.NODE_LABELED,
-        checks.are_labeled(view, nodes, None if is_reserved(view.label[0]) else allowed),
+        safety_rules.NODE_LABELED,
+        check_commands.are_labeled(view, nodes, None if is_reserved(view.label[0]) else allowed),
         "check the node labels",
         f"{' or '.join(nodes)} lacks the {CENTRAL} label, or an unrelated node has it -> fix the labels",
     )
     for pod in returning:
-        yield _check_files(rules.FILES_INTACT, view, pod)
+        yield _check_files(safety_rules.FILES_INTACT, view, pod)
 
 
 def _check_files(rule: SafetyRule, view: ClusterView, pod: Pod) -> str:
     return _test(
         rule,
-        checks.are_files_intact(view, pod.name),
+        check_commands.are_files_intact(view, pod.name),
         f"check the database files on {pod.node}",
         f"the files on {pod.node} are damaged or could not be checked, so a restart could lose writes -> "
-        f"run ovnswap check with the arguments of this plan, and see ovnswap explain {rules.FILES_INTACT.id}",
+        f"run ovnswap check with the arguments of this plan, and see ovnswap explain {safety_rules.FILES_INTACT.id}",
     )
 
 
@@ -191,7 +196,9 @@ def _check_remaining_files(view: ClusterView, old_address: str) -> Iterator[str]
     """Yield the checks of the other members' files, if the member at ``old_address`` is expected to be running."""
     serving = _find_serving_pods(view)
     if any(pod.address == old_address for pod in serving):
-        yield from (_check_files(rules.REMAINING_FILES, view, pod) for pod in serving if pod.address != old_address)
+        yield from (
+            _check_files(safety_rules.REMAINING_FILES, view, pod) for pod in serving if pod.address != old_address
+        )
 
 
 def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
@@ -201,13 +208,15 @@ def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Ite
     if not remaining or len(serving) < 2:
         return
     sources = remaining if len(remaining) > 1 else serving  # Only another member's pod can test a firewall.
-    test = checks.are_client_ports_open(view, [pod.node or "" for pod in sources], [p.address or "" for p in remaining])
+    test = check_commands.are_client_ports_open(
+        view, [pod.node or "" for pod in sources], [p.address or "" for p in remaining]
+    )
     members = ", ".join(f"{pod.node} is {pod.address}" for pod in remaining)
     problem = (
         f"clients cannot connect to a member, so writes stop whenever it is elected ({members}) -> allow the TCP "
         "ports that are reported as blocked in the firewall of that node, then run this command again"
     )
-    yield _test(rules.CLIENT_PORTS, test, "check that clients can connect to the members", problem)
+    yield _test(safety_rules.CLIENT_PORTS, test, "check that clients can connect to the members", problem)
 
 
 def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
@@ -220,7 +229,7 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     addresses = {pod.address for pod in serving}
     names = [pod.node for pod in serving if pod.node is not None]
     incomplete = [pod.node for pod in serving if pod.node and not addresses.issubset(nb_leader.node_ips_of(pod))]
-    return checks.move_leader_off(view, nodes, database, names, incomplete if incomplete != names else ())
+    return check_commands.move_leader_off(view, nodes, database, names, incomplete if incomplete != names else ())
 
 
 def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[str]:
@@ -232,9 +241,9 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
             nodes = unlisted if has_stopped else [*(pod.node for pod in stopping if pod.node), *unlisted]
             if command := move_leader_off(view, nodes, database):
                 purpose = f"move the leader of {database} off {' and '.join(nodes)}"
-                if checks.STOP_PREFIX in command:
+                if check_commands.STOP_PREFIX in command:
                     purpose += ", and stop if this prints STOP"
-                yield tag(_describe(rules.LEADERS_LISTED, command, purpose), TransferLoop(tuple(nodes)))
+                yield tag(_describe(safety_rules.LEADERS_LISTED, command, purpose), TransferLoop(tuple(nodes)))
 
 
 def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str]:
@@ -244,14 +253,14 @@ def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str
         return
     nodes = [*(pod.node for pod in stopping if pod.node), *nodes]
     problem = f"the leader of nb may be on {' or '.join(nodes)} again -> repeat this step from its first command"
-    test = checks.is_leader_elsewhere(view, nodes, Database.NB)
-    yield _test(rules.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
+    test = check_commands.is_leader_elsewhere(view, nodes, Database.NB)
+    yield _test(safety_rules.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
 
 
 def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[str]:
     for database in DATABASES:
-        command = lines.transfer_leadership(view, pod.name, database)
-        yield _describe(rules.LEADER_MOVED, command, f"move the leader of {database} off {pod.node}")
+        command = command_lines.transfer_leadership(view, pod.name, database)
+        yield _describe(safety_rules.LEADER_MOVED, command, f"move the leader of {database} off {pod.node}")
 
 
 # -- The checks of each step --
@@ -285,8 +294,8 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
-            wait = checks.wait_for_server_stop(view, stopping[0].node or "")
-            yield _describe(rules.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
+            wait = check_commands.wait_for_server_stop(view, stopping[0].node or "")
+            yield _describe(safety_rules.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
             yield from transfers
 
 
@@ -314,8 +323,8 @@ def _mark_next_pod(step: steps.RollNextPod, view: ClusterView, stopping: Sequenc
         return
     for pod in stopping:
         if pod.node != step.last and not rollout_order.needs_deletion_cost(view, central, pod):
-            command = lines.set_deletion_cost(view, pod.name, rollout_order.DELETE_FIRST_COST)
-            yield _describe(rules.OLD_POD_LAST, command, f"make the rollout delete the pod on {pod.node} next")
+            command = command_lines.set_deletion_cost(view, pod.name, rollout_order.DELETE_FIRST_COST)
+            yield _describe(safety_rules.OLD_POD_LAST, command, f"make the rollout delete the pod on {pod.node} next")
 
 
 def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Sequence[str]) -> Iterator[str]:
@@ -323,7 +332,9 @@ def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Seq
     nodes = [*dict.fromkeys([*(pod.node for pod in _find_serving_pods(view) if pod.node), step.node])]
     nodes += [node for node in _find_listed_nodes(view) if node not in nodes and _is_member(view, node)]
     waits = list(_wait_for_members(view, nodes, are_all_members=True))
-    first_transfers = {lines.transfer_leadership(view, pod.name, DATABASES[0]) for pod in _find_serving_pods(view)}
+    first_transfers = {
+        command_lines.transfer_leadership(view, pod.name, DATABASES[0]) for pod in _find_serving_pods(view)
+    }
     for command in commands:
         if command in first_transfers and can_transfer_stop_leader(view):
             yield from waits  # The transfer can already stop the pod that is about to be deleted.
@@ -348,7 +359,7 @@ def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[str]:
     for pod in victims:
         yield from _move_leaders_off(view, pod) if pod in serving else ()
     if any(pod in serving for pod in victims):
-        yield from lines.await_checker(view)
+        yield from command_lines.await_checker(view)
     yield from waits
 
 
@@ -370,22 +381,25 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
     if step.database is Database.NB:
         yield from _move_leaders(view, ())
     if is_first_kick:
-        test, subject = checks.are_following(view, nodes, (step.database,)), "the nb servers"
+        test, subject = check_commands.are_following(view, nodes, (step.database,)), "the nb servers"
     else:
-        test, subject = checks.is_majority_following(view, nodes, step.database), f"most of the {step.database} servers"
-    yield _wait(rules.KICK_QUORUM, test, f"{subject} on {', '.join(nodes)} know a leader")
+        test, subject = (
+            check_commands.is_majority_following(view, nodes, step.database),
+            f"most of the {step.database} servers",
+        )
+    yield _wait(safety_rules.KICK_QUORUM, test, f"{subject} on {', '.join(nodes)} know a leader")
     yield from commands
     if is_first_kick:
-        is_removed = checks.is_removed_by_leader(view, nodes, step.database, step.address)
-        yield _wait(rules.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
+        is_removed = check_commands.is_removed_by_leader(view, nodes, step.database, step.address)
+        yield _wait(safety_rules.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
     else:
-        is_removed = checks.is_not_member(view, nodes, (step.database,), step.address)
-        yield _wait(rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
+        is_removed = check_commands.is_not_member(view, nodes, (step.database,), step.address)
+        yield _wait(safety_rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
 
 
 def _check_not_member(rule: SafetyRule, view: ClusterView, address: str) -> Iterator[str]:
     if nodes := _find_listed_nodes(view, (address,)):
-        test = checks.is_not_member(view, nodes, DATABASES, address)
+        test = check_commands.is_not_member(view, nodes, DATABASES, address)
         problem = f"{address} may still be a member -> run ovnswap status"
         yield _test(rule, test, f"check that {address} is not a member", problem)
 
@@ -394,21 +408,25 @@ def _guard_set_aside(step: steps.SetAside, view: ClusterView) -> Iterator[str]:
     """Yield a wait for the kick. Members that need a repair too are not queried, because they may not learn of it."""
     broken = set(view.node_ips) - health.live_hosts(view, step.database)
     if nodes := _find_listed_nodes(view, (step.address, *broken)):
-        test = checks.is_not_member(view, nodes, (step.database,), step.address)
-        yield _wait(rules.MEMBER_FILES_KEPT, test, f"no {step.database} member lists {step.address}")
+        test = check_commands.is_not_member(view, nodes, (step.database,), step.address)
+        yield _wait(safety_rules.MEMBER_FILES_KEPT, test, f"no {step.database} member lists {step.address}")
 
 
 def _guard_stop(step: steps.StopCentral, view: ClusterView) -> str:
     databases = [database for database in DATABASES if database.value in step.databases]
-    test = checks.has_no_leader(view, databases, step.founded)
+    test = check_commands.has_no_leader(view, databases, step.founded)
     problem = "a database has a leader again, so it needs no recovery -> run ovnswap status"
-    return _test(rules.RECOVERY_NEEDED, test, "check that the recovery is still needed", problem)
+    return _test(safety_rules.RECOVERY_NEEDED, test, "check that the recovery is still needed", problem)
 
 
 def _wait_for_pods_to_stop(view: ClusterView, names: Sequence[str]) -> Iterator[str]:
     """Yield a wait for the pods on the Ready nodes among ``names``. The pod of a dead node never disappears."""
     if nodes := [node.name for node in view.nodes if node.name in names and node.ready]:
-        yield _wait(rules.SERVERS_STOPPED, checks.are_pods_gone(view, nodes), f"no pod runs on {', '.join(nodes)}")
+        yield _wait(
+            safety_rules.SERVERS_STOPPED,
+            check_commands.are_pods_gone(view, nodes),
+            f"no pod runs on {', '.join(nodes)}",
+        )
 
 
 def _guard_repair(view: ClusterView, databases: Sequence[Database], ignored: Sequence[str]) -> Iterator[str]:
@@ -416,5 +434,5 @@ def _guard_repair(view: ClusterView, databases: Sequence[Database], ignored: Seq
     members = set.intersection(*(set(health.member_hosts(view, database)) for database in databases))
     others = [host for host in view.node_ips if host not in members]
     if nodes := _find_listed_nodes(view, (*ignored, *duplicated, *others)):
-        test = checks.are_following(view, nodes, databases)
-        yield _wait(rules.REPAIR_HEALTHY, test, f"the servers on {', '.join(nodes)} know a leader")
+        test = check_commands.are_following(view, nodes, databases)
+        yield _wait(safety_rules.REPAIR_HEALTHY, test, f"the servers on {', '.join(nodes)} know a leader")

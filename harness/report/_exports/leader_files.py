@@ -11,10 +11,9 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod
 from harness.cluster._transfer_risk import can_transfer_stop_leader
-from harness.procedures import safety_rules as rules
-from harness.procedures.steps import RemoveStale, RestartPod, Step
-from harness.procedures.steps import command_lines as lines
-from harness.report._exports import check_commands as checks
+from harness.procedures import safety_rules
+from harness.procedures.steps import RemoveStale, RestartPod, Step, command_lines
+from harness.report._exports import check_commands
 from harness.util.quoting import clean
 from harness.util.tagged_text import find_tag, has_tag, tag
 
@@ -28,12 +27,12 @@ class TransferLoop:
 
 def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequence[Database] = DATABASES) -> str:
     """Return the check of the files in ``pod``, which runs on ``node`` and may be asked to transfer leadership."""
-    rule = rules.FILES_INTACT
+    rule = safety_rules.FILES_INTACT
     problem = (
         f"the files on {node} are damaged or could not be checked, and a leadership transfer can restart its servers "
         f"-> follow ovnswap explain {rule.id}"
     )
-    test = checks.stop_unless(checks.are_files_intact(view, pod, databases), rule, problem)
+    test = check_commands.stop_unless(check_commands.are_files_intact(view, pod, databases), rule, problem)
     return tag(f"{test}  # {rule.id}: check the database files on {clean(node)}, and stop if this prints STOP", rule)
 
 
@@ -69,7 +68,7 @@ def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]
     """Return the check of a leader to which a repair sends its own kick, because that kick makes it transfer."""
     if not isinstance(step, RemoveStale):
         return []
-    recipient = lines.find_leader_pod_name(view, step.database)
+    recipient = command_lines.find_leader_pod_name(view, step.database)
     pods = [pod for pod in running if pod.name == recipient and pod.node == step.node]
     return [check_leader_files(view, pod.name, step.node, (step.database,)) for pod in pods]
 
@@ -77,13 +76,13 @@ def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]
 def _may_transfer(view: ClusterView, pod: Pod, command: str) -> bool:
     if (loop := find_tag(command, TransferLoop)) is not None:
         return pod.node in loop.nodes
-    return any(lines.transfer_leadership(view, pod.name, database) in command for database in DATABASES)
+    return any(command_lines.transfer_leadership(view, pod.name, database) in command for database in DATABASES)
 
 
 def _is_checked(view: ClusterView, pod: Pod, databases: Sequence[Database], commands: Sequence[str]) -> bool:
-    test = checks.are_files_intact(view, pod.name, databases)
+    test = check_commands.are_files_intact(view, pod.name, databases)
     return any(command.startswith(test) for command in commands)
 
 
 def _is_health_wait(command: str) -> bool:
-    return has_tag(command, rules.OTHERS_HEALTHY, rules.REPAIR_HEALTHY)
+    return has_tag(command, safety_rules.OTHERS_HEALTHY, safety_rules.REPAIR_HEALTHY)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from harness.procedures import remedies
-from harness.procedures._advice import returning_members
+from harness.procedures._advice import direct_fixes, returning_members
 from harness.procedures.diagnosis.conditions import _wrong_values
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
@@ -58,7 +58,7 @@ def test_request_for_files_works_with_output_of_collection_script(
 
 def test_trusting_unread_files_costs_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
     no_doubt = returning_members.DoubtfulHosts(lost=frozenset(), unread=frozenset())
-    monkeypatch.setattr(remedies, "find_doubtful_hosts", lambda *_: no_doubt)
+    monkeypatch.setattr(direct_fixes, "find_doubtful_hosts", lambda *_: no_doubt)
     assert run_state(SEED, WITHOUT_POD.format(fault=WIPED)).damage
 
 

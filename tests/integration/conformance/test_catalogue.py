@@ -20,8 +20,7 @@ from tests.support.conformance.catalogue.labels import (
     cases_for_point,
     cases_for_upstream_line,
 )
-from tests.support.conformance.language import script as read_script
-from tests.support.conformance.language import to_json
+from tests.support.conformance.language import script, to_json
 from tests.support.conformance.ovs_installations import HOST, SUITES, require_installation
 
 NAMES = [case.name for case in CASES]
@@ -33,7 +32,7 @@ def test_case_names_are_unique() -> None:
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_case_script_round_trips_through_json(case: Case) -> None:
-    assert read_script(to_json(case.script)) == case.script
+    assert script(to_json(case.script)) == case.script
 
 
 def test_every_required_behavior_has_conformance_case() -> None:

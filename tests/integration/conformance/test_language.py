@@ -22,15 +22,15 @@ from tests.support.conformance.language import (
     Until,
     Wait,
     Write,
+    script,
     to_json,
 )
-from tests.support.conformance.language import script as read_script
 
 MIXED = (*formation_steps(3), Partition(((1,), (2, 3))), Call("new", "leader", (2, 3)), Kick("new", 1), Wait())
 
 
 def test_script_round_trips_through_json() -> None:
-    assert read_script(json.loads(json.dumps(to_json(MIXED)))) == MIXED
+    assert script(json.loads(json.dumps(to_json(MIXED)))) == MIXED
 
 
 def test_interpreter_handles_every_operation() -> None:

@@ -8,8 +8,7 @@ from typing import Any
 
 import pytest
 
-from fake_raft import elections, links, membership, process, reconfiguration, replication
-from fake_raft import startup as opening
+from fake_raft import elections, links, membership, process, reconfiguration, replication, startup
 from fake_raft.disk import NoteRecord
 from fake_raft.messages import AppendRequest, Entry
 from fake_raft.process import EFFECT_HANDLERS, Process
@@ -125,8 +124,8 @@ def joiner_waits_for_the_commit(patch: Patch) -> None:
 
 
 def left_file_is_opened(patch: Patch) -> None:
-    original = opening.replay
-    patch.setattr(opening, "replay", lambda s, n, record: isinstance(record, NoteRecord) or original(s, n, record))
+    original = startup.replay
+    patch.setattr(startup, "replay", lambda s, n, record: isinstance(record, NoteRecord) or original(s, n, record))
 
 
 def joiner_with_a_snapshot_still_joins(patch: Patch) -> None:
@@ -211,7 +210,7 @@ def committed_entries_are_never_truncated(patch: Patch) -> None:
 
 def restarted_server_assumes_previous_leader(patch: Patch) -> None:
     """Make a restarted server behave as if it had already had a leader."""
-    original = opening.open_file
+    original = startup.open_file
 
     def open_file(disk: Any, profile: Any) -> State:
         s = original(disk, profile)

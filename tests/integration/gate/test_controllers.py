@@ -14,8 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.controllers import campaign as commands
-from harness.addons.controllers import single_run as controllers
+from harness.addons.controllers import campaign, single_run
 from harness.addons.controllers.campaign import EventResults
 from harness.addons.controllers.single_run import (
     Controller,
@@ -25,10 +24,10 @@ from harness.addons.controllers.single_run import (
     enumerate_controller_faults,
     run_controller,
 )
-from harness.addons.lab import machine_events as infrastructure
+from harness.addons.lab import machine_events
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import keeps_quorum
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.util.signals import StopFlag
@@ -36,15 +35,15 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import CONTROLLERS_DIR, ROOT
 
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"
 )
 sampled = pytest.mark.sampled("controllers", 3)
-EVENTS = infrastructure.parse_events(infrastructure.BUILTIN_EVENTS.read_text(), "ours")
+EVENTS = machine_events.parse_events(machine_events.BUILTIN_EVENTS.read_text(), "ours")
 OLD_NODE = ClusterSpec().node_names()[2]
 SHORT_EVENTS_TOML = '[quiet]\nsteps = ["wait 1"]\n[gone]\nsteps = ["stop follower", "delete follower"]'
-SHORT_EVENTS = infrastructure.parse_events(
+SHORT_EVENTS = machine_events.parse_events(
     f'{SHORT_EVENTS_TOML}\n[two]\nsteps = ["stop follower", "stop another"]', "short"
 )
 CONTROLLER_PRELUDE = """
@@ -139,7 +138,7 @@ ControllerRunner = Callable[..., ControllerRun]
 @pytest.fixture
 def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ControllerRunner:
     """Return a function that runs the given source code as a controller in a temporary directory."""
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 200.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 200.0)
 
     def run_source(text: str, event: str = "quiet", fault: ControllerFault | None = None) -> ControllerRun:
         (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
@@ -279,16 +278,16 @@ def test_failure_is_attributed_to_harmful_request_among_harmless_ones(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The controller sends harmless requests both before and after the faulty one."""
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 400.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 400.0)
     spec, event = ClusterSpec(members=members), SHORT_EVENTS["gone"]
     controller = Controller(f"{sys.executable} wrong.py {mistake}", CONTROLLERS_DIR)
-    faults = commands.CampaignSettings(spec, None, fault, None, 1, (), CONTROLLERS_DIR).select_faults(())
+    faults = campaign.CampaignSettings(spec, None, fault, None, 1, (), CONTROLLERS_DIR).select_faults(())
     results = EventResults(
         "gone", event, run_controller(None, event, spec), run := run_controller(controller, event, spec, *faults)
     )
     assert next((entry.end for entry in results.attributed_failures(run)), "") == end, (run.reasons, run.output)
     if request_:  # Without an injected bug, the only problem is the outdated address lists.
-        cause = commands.add_causes(controller, spec, [results], 1, StopFlag())[0].causing_request
+        cause = campaign.add_causes(controller, spec, [results], 1, StopFlag())[0].causing_request
         assert cause == [entry for entry in run.changes if request_ in entry.what][index] != run.changes[-1]
         assert context in run.state_by_change[cause.number]
 
@@ -311,11 +310,11 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
             1.0,
         )
 
-    monkeypatch.setattr(commands, "campaign", lambda _, work, *__: [(entry, make_run(entry[4])) for entry in work])
+    monkeypatch.setattr(campaign, "campaign", lambda _, work, *__: [(entry, make_run(entry[4])) for entry in work])
     for seed in range(50):
         rng = random.Random(seed)
         results = EventResults("dead", EVENTS["dead"], make_run(0), make_run(None))
-        cause = commands.add_causes(Controller("manager", CONTROLLERS_DIR), ClusterSpec(), [results], jobs, StopFlag())[
+        cause = campaign.add_causes(Controller("manager", CONTROLLERS_DIR), ClusterSpec(), [results], jobs, StopFlag())[
             0
         ].causing_request
         assert cause == [entry for entry in results.calm.changes if entry.what == central][1], seed
@@ -326,7 +325,7 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
 def test_controller_gets_account_environment_and_volumes_from_manifests(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 10.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 10.0)
     (tmp_path / "all.yaml").write_text(CHART_MANIFESTS)
     text = """
 print(open(account + "namespace").read(), os.environ["OWN"], os.environ["WORD"], open("/certs/tls.key").read())
@@ -359,7 +358,7 @@ time.sleep(1e6)
 """
     (tmp_path / "both.py").write_text(CONTROLLER_PRELUDE + text)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 100.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 100.0)
     arguments = [
         "gate",
         "events.toml:quiet",
@@ -387,7 +386,7 @@ time.sleep(1e6)
 """
     (tmp_path / "keeper.py").write_text(CONTROLLER_PRELUDE + text)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 100.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 100.0)
     arguments = ["--controller", f"{sys.executable} keeper.py", "--fault", "none", "--jobs", "1", "--report", "out"]
     output = ovnswap("gate", "events.toml:gone", *arguments).stdout
     assert re.search(r"(?m)^  cause: .*\bfinalizers?\b", output)
@@ -428,7 +427,7 @@ def test_controller_exit_is_not_counted_as_crash_while_lab_lags_behind_real_time
     """The controller is a binary that runs on real time. The patched threshold makes any lag count as too long."""
     settings = {"WARM_UP_SECONDS": 1.0, "SETTLE_SECONDS": 10.0, "MAX_LAB_LAG": -1.0, "MAX_REAL_TIME_OVERRUN": -1e6}
     for name, value in settings.items():
-        monkeypatch.setattr(controllers, name, value)
+        monkeypatch.setattr(single_run, name, value)
     run = run_controller(Controller("false", tmp_path), SHORT_EVENTS["quiet"], ClusterSpec())
     assert re.search(r"ovnswap: .*\bcrash\b.*\d+ s", run.output)
     assert not run.reasons
@@ -452,7 +451,7 @@ def test_outage_caused_by_node_event_is_not_attributed_to_controller() -> None:
 
 @needs_sandbox
 def test_busy_looping_controller_is_stopped(runs: ControllerRunner, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(controllers, "MAX_REAL_TIME_OVERRUN", 3.0)
+    monkeypatch.setattr(single_run, "MAX_REAL_TIME_OVERRUN", 3.0)
     run = runs("while True:\n    pass")
     assert [reason.end for reason in run.reasons] == ["restless"]
 
@@ -464,7 +463,7 @@ def test_killing_sandbox_ends_all_its_processes(tmp_path: Path) -> None:
     for _ in range(5):
         read_end, write_end = os.pipe()
         program = ("bash", "-c", "for n in {1..30}; do /bin/sleep 1000 & done; echo runs; wait")
-        with open(read_end, "rb", 0) as output, sandbox.open_sandbox(tmp_path, program, (), write_end) as box:
+        with open(read_end, "rb", 0) as output, bubblewrap.open_sandbox(tmp_path, program, (), write_end) as box:
             os.close(write_end)
             box.start_script()
             assert output.read(5) == b"runs\n"
@@ -602,7 +601,7 @@ def test_invalid_controller_option_is_usage_error(arguments: list[str], expected
 
 
 def test_controller_is_not_started_without_sandbox(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sandbox, "unavailable_reason", lambda: "bubblewrap is not installed")
+    monkeypatch.setattr(bubblewrap, "unavailable_reason", lambda: "bubblewrap is not installed")
     result = ovnswap("gate", "--controller", f"touch {tmp_path}/ran")
     assert (result.exit_code, "bubblewrap is not installed" in error_message(result)) == (2, True)
     assert not (tmp_path / "ran").exists()
@@ -615,7 +614,7 @@ def test_gate_reports_result_of_each_event(tmp_path: Path, monkeypatch: pytest.M
     (tmp_path / "idle.py").write_text("import time\ntime.sleep(1e6)\n")
     (tmp_path / "crds.yaml").write_text(CRD_MANIFESTS)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 200.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 200.0)
     shared = ("gate", "--jobs", "1", "--manifests", "crds.yaml", "events.toml")
     result = ovnswap(*shared, "--controller", f"{sys.executable} idle.py", "-o", "json")
     report = json.loads(result.stdout)
@@ -639,7 +638,7 @@ def test_gate_interrupted_before_first_run_exits_with_130(tmp_path: Path, monkey
             stop.handle_signal(signal.SIGTERM, None)
         return [*work][:0]
 
-    monkeypatch.setattr(commands, "campaign", interrupted)
+    monkeypatch.setattr(campaign, "campaign", interrupted)
     (tmp_path / "events.toml").write_text(SHORT_EVENTS_TOML)
     monkeypatch.chdir(tmp_path)
     result = ovnswap("gate", "events.toml", "--controller", "true")
@@ -654,7 +653,7 @@ def test_gate_reports_faults_skipped_due_to_time_budget(tmp_path: Path, monkeypa
         f"{CONTROLLER_PRELUDE}note('{OLD_NODE}', annotations={{'a': 'b'}})\ntime.sleep(1e6)\n"
     )
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(controllers, "SETTLE_SECONDS", 200.0)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 200.0)
     result = ovnswap("gate", "--time-budget", "1s", "events.toml", "--controller", f"{sys.executable} notes.py")
     assert "6 not run" in result.stdout
     assert result.exit_code == 7, result.output

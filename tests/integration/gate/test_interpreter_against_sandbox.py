@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from harness.addons.gate.script_campaign import build_script_case
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from tests.support.paths import RUNBOOKS_DIR
@@ -38,13 +38,13 @@ INTERPRETER_ONLY = {
     "literal/inside-a-pod.md": "only the interpreter continues in a pod's interactive shell",
 }
 """Files that need a feature which the sandbox lacks."""
-SANDBOX_UNAVAILABLE = scripts.sandbox_unavailable_reason()
+SANDBOX_UNAVAILABLE = script_run.sandbox_unavailable_reason()
 pytestmark = pytest.mark.skipif(bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}")
 
 
 def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...]:
     """Run a file and return its changes, the lines that delete pods, whether it failed, and the problems found."""
-    run = scripts.run_script(path, spec, arguments=ARGUMENTS.get(path.name, ()), way=method)
+    run = script_run.run_script(path, spec, arguments=ARGUMENTS.get(path.name, ()), way=method)
     changes = [(run.changes[number - 1].line, step.title) for number, step in run.made if not step.read_only]
     deleted = {
         entry.line for entry in run.changes if re.search("^DELETE |/eviction$", entry.what)
@@ -59,7 +59,7 @@ def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...
 
 def run_both_ways(path: Path) -> list[tuple[object, ...]]:
     spec = build_script_case(path, ClusterSpec(spares=1), None, ARGUMENTS.get(path.name, ())).spec
-    return [run_outcome(path, spec, method) for method in (scripts.INTERPRETED, scripts.SANDBOX)]
+    return [run_outcome(path, spec, method) for method in (script_run.INTERPRETED, script_run.SANDBOX)]
 
 
 def write_mutant(seed: int, folder: Path) -> Path:

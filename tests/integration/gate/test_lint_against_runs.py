@@ -15,16 +15,16 @@ from typing import NamedTuple
 import pytest
 
 from harness.addons.gate.subject import lint_parsable_parts
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks import reader as runbook
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks import reader
+from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.lint import ERROR
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
 
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 RUNBOOKS = RUNBOOKS_DIR / "literal"
 NAMES = ["in-first.sh", "out-of-five.sh"]
 
@@ -48,9 +48,9 @@ def test_harmful_script_always_has_lint_error(tmp_path: Path, search) -> None:
     script = search.keep("script", lambda: mutate((RUNBOOKS / name).read_text(encoding="utf-8"), search.seed))
     path = tmp_path / name
     path.write_text(script, encoding="utf-8")
-    run = scripts.run_script(path, scripts.infer_program_cluster(path, ClusterSpec(spares=1)))
+    run = script_run.run_script(path, script_run.infer_program_cluster(path, ClusterSpec(spares=1)))
     data = path.read_bytes()
-    clean = bool(runbook.infer_clusters(data, name)) and all(
+    clean = bool(reader.infer_clusters(data, name)) and all(
         finding.level != ERROR for finding in lint_parsable_parts(data, name)
     )
     search.count(harmful=run.has_harmed_cluster, clean=clean)
@@ -109,15 +109,15 @@ MISTAKES = {
 @pytest.mark.parametrize("rule", MISTAKES)
 def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     mistake = MISTAKES[rule]
-    monkeypatch.setattr(scripts, "DURING_DELAY_SECONDS", mistake.after)
+    monkeypatch.setattr(script_run, "DURING_DELAY_SECONDS", mistake.after)
     text = re.sub("NODE_IPS=192.168.70.4[^;]*", CORRECT_NODE_IPS, (RUNBOOKS / mistake.name).read_text(encoding="utf-8"))
     path = tmp_path / mistake.name
     path.write_text(text, encoding="utf-8")
-    spec = scripts.infer_program_cluster(path, ClusterSpec(spares=1))
+    spec = script_run.infer_program_cluster(path, ClusterSpec(spares=1))
     assert [
         finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name) if finding.level == ERROR
     ] == []
-    assert not scripts.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster
+    assert not script_run.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster
     path.write_text(re.sub(mistake.old, mistake.new, text), encoding="utf-8")
     assert rule in [finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name)]
-    assert scripts.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster
+    assert script_run.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster

@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution.program import find_called_files, find_named_nodes, infer_program_cluster
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.cluster.spec import ClusterSpec
@@ -14,7 +14,7 @@ from tests.support.cli import ovnswap
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
 
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"
 )

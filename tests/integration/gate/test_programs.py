@@ -13,15 +13,15 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.addons.gate import script_stages as plays
+from harness.addons.gate import script_stages
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.result import GateResult, StageResult, compute_metrics
 from harness.addons.gate.script_campaign import check_missing_timeout
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.unsupported import assess_unsupported
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cli.inputs import programs
 from harness.cluster import Database
@@ -36,7 +36,7 @@ from tests.support.messages import mentions
 
 QUICK_GATE_OPTIONS = ("--runs", "1", "--jobs", "1", "--replays", "0", "--members", "3", "--kube-ovn", "v1.13.15")
 QUICK_GATE_OPTIONS += ("--kubernetes", "1.20", "--ovs", "3.1")
-INTERPRETED = f"method: {format_execution_method(scripts.INTERPRETED)}"
+INTERPRETED = f"method: {format_execution_method(script_run.INTERPRETED)}"
 KUBECTL = "kubectl -n kube-system"
 RESTART_SCRIPT = f"{KUBECTL} rollout restart deploy/ovn-central\n{KUBECTL} rollout status deploy/ovn-central\n"
 DELETE_LOOP_SCRIPT = f"""#!/bin/bash
@@ -53,7 +53,7 @@ def write(folder: Path, name: str, text: str) -> str:
 
 
 def test_gate_uses_interpreter_if_sandbox_is_unavailable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sandbox, "unavailable_reason", lambda: "bubblewrap is not installed")
+    monkeypatch.setattr(bubblewrap, "unavailable_reason", lambda: "bubblewrap is not installed")
     interpreted = ovnswap("gate", write(tmp_path, "loop.sh", DELETE_LOOP_SCRIPT.format("")), *QUICK_GATE_OPTIONS, "-v")
     assert (interpreted.exit_code, INTERPRETED in interpreted.stdout) == (1, True), interpreted.output
     path = write(tmp_path, "restart.sh", f"{KUBECTL} describe deploy/ovn-central\n{RESTART_SCRIPT}")
@@ -78,7 +78,7 @@ def test_gate_uses_interpreter_if_sandbox_is_unavailable(tmp_path: Path, monkeyp
         *QUICK_GATE_OPTIONS,
         "-v",
     )
-    assert (refused.exit_code, sandbox.INSTALL_COMMAND in error_message(refused)) == (2, True)
+    assert (refused.exit_code, bubblewrap.INSTALL_COMMAND in error_message(refused)) == (2, True)
 
 
 class ProgramPair(NamedTuple):
@@ -313,7 +313,7 @@ def test_sandbox_records_unsupported_change_even_if_error_is_suppressed(tmp_path
         ERROR_SUPPRESSIONS[(seed + UNSUPPORTED_CHANGES.index(entry)) % len(ERROR_SUPPRESSIONS)].replace("{}", entry)
         for entry in commands
     ]
-    run = scripts.run_script(Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3))
+    run = script_run.run_script(Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3))
     recorded = {entry.line for entry in run.refused if entry.changes}
     assert [line for number, line in enumerate(lines, 2) if number not in recorded] == []
 
@@ -325,8 +325,8 @@ def test_interpreter_records_unsupported_change_or_rejects_script(tmp_path: Path
         [HEAD, ERROR_SUPPRESSIONS[index % len(ERROR_SUPPRESSIONS)].replace("{}", UNSUPPORTED_CHANGES[index]), ":"]
     )
     try:
-        outcome = scripts.run_script(
-            Path(write(tmp_path, "a.sh", text)), ClusterSpec(), way=scripts.INTERPRETED
+        outcome = script_run.run_script(
+            Path(write(tmp_path, "a.sh", text)), ClusterSpec(), way=script_run.INTERPRETED
         ).refused
     except BadInput as error:
         outcome = str(error)
@@ -353,7 +353,7 @@ MISSING_COMMAND_PROGRAMS = {
 def test_missing_executable_is_recorded_in_any_language(tmp_path: Path, name: str, changes: list[str]) -> None:
     if name == "Makefile" and shutil.which("make") is None:
         pytest.skip("needs make: apt-get install make")
-    run = scripts.run_script(Path(write(tmp_path, name, MISSING_COMMAND_PROGRAMS[name])), ClusterSpec(members=3))
+    run = script_run.run_script(Path(write(tmp_path, name, MISSING_COMMAND_PROGRAMS[name])), ClusterSpec(members=3))
     assert run.code == 0, run.output
     assert [entry.what.partition(":")[0] for entry in run.refused if entry.changes] == changes
 
@@ -388,7 +388,7 @@ def test_gate_includes_sourced_files(tmp_path: Path) -> None:
 def test_script_that_waits_for_lost_node_without_timeout_gets_warning(tmp_path: Path) -> None:
     text = f"#!/bin/sh\n{KUBECTL} set env ds/ovs-ovn OVN_REMOTE_PROBE_INTERVAL=1\n{KUBECTL} rollout status ds/ovs-ovn\n"
     path, spec = Path(write(tmp_path, "wait.sh", text)), ClusterSpec(spares=1)
-    run = scripts.run_script(path, spec, [PlannedFault(1, Position.BEFORE, "node-loss", spec.node_names()[3])])
+    run = script_run.run_script(path, spec, [PlannedFault(1, Position.BEFORE, "node-loss", spec.node_names()[3])])
     assert (run.code, run.failures, run.waiting_line) == (None, (), 3)
     finding = check_missing_timeout(Subject(str(path), "run", "script", str(path), 1, text.encode()), run.last_call)
     assert (finding.rule, finding.level, finding.line) == ("NO-TIMEOUT", "warning", 3)
@@ -478,7 +478,7 @@ def test_gate_runs_mutated_versions_of_script_and_reports_each_result(tmp_path: 
 def test_immediately_interrupted_program_is_inconclusive(tmp_path: Path) -> None:
     path = write(tmp_path, "swap.sh", DELETE_LOOP_SCRIPT)
     subject = Subject(path, "run", "script", path, 1, DELETE_LOOP_SCRIPT.encode(), base=ClusterSpec(spares=1))
-    subject_result = plays.gate_program(subject, GateSettings(should_stop=lambda: True))
+    subject_result = script_stages.gate_program(subject, GateSettings(should_stop=lambda: True))
     assert (subject_result.failures, subject_result.verdict) == ((), "nothing")
     assert subject_result.incomplete_reason.startswith("interrupted")
 
@@ -516,7 +516,7 @@ def test_common_operator_command_gets_expected_verdict(tmp_path: Path, text: str
 @in_a_sandbox
 @needs_kubectl
 def test_rebuilt_cluster_does_not_require_kicking_old_members(tmp_path: Path) -> None:
-    run = scripts.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec())
+    run = script_run.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec())
     violation = Violation("P6", "nb server 65e6 joins where 77b0 is still configured", at=90.0, database=Database.NB)
     end = replace(run.judged.end, violations=(str(violation),))
     with_violation = replace(run, judged=replace(run.judged, end=end))

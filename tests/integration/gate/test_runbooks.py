@@ -7,7 +7,7 @@ import shlex
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.reader import InferredCluster
 from harness.cluster.spec import ClusterSpec
@@ -41,9 +41,9 @@ def run_gate(path, *options):
     return subject
 
 
-def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=scripts.INTERPRETED):
-    cluster = scripts.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
-    return scripts.run_script(path, cluster, [PlannedFault.parse(fault)], way=method)
+def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=script_run.INTERPRETED):
+    cluster = script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
+    return script_run.run_script(path, cluster, [PlannedFault.parse(fault)], way=method)
 
 
 def test_correct_runbook_passes_every_stage():
@@ -76,7 +76,7 @@ def test_gate_runs_procedure_selected_by_verb_option_on_cluster_inferred_from_ru
     replayed = ovnswap(*shlex.split(failure["replay"])[1:])
     assert (replayed.exit_code, labeled(replayed.stdout, "method")) == (
         1,
-        [format_execution_method(scripts.INTERPRETED)],
+        [format_execution_method(script_run.INTERPRETED)],
     )
     assert re.search(r"\bunsafe: P2: \d+ s: nb .*\b(majority|quorum)\b", replayed.stdout)
 
@@ -115,9 +115,9 @@ def test_runbook_that_checks_both_databases_does_not_kick_while_member_is_down(t
 @pytest.mark.parametrize(
     ("fault", "method"),
     [
-        ("5:before:nb-only@sh-m1", scripts.INTERPRETED),
-        ("6:before:node-loss@sh-m2", scripts.INTERPRETED),
-        pytest.param("6:before:node-loss@sh-m2", scripts.SANDBOX, marks=[in_a_sandbox, needs_kubectl]),
+        ("5:before:nb-only@sh-m1", script_run.INTERPRETED),
+        ("6:before:node-loss@sh-m2", script_run.INTERPRETED),
+        pytest.param("6:before:node-loss@sh-m2", script_run.SANDBOX, marks=[in_a_sandbox, needs_kubectl]),
     ],
 )
 def test_runbook_stops_at_command_that_fails_after_fault(fault, method):
@@ -148,12 +148,12 @@ def recovery(tmp_path):
 
 def test_recovered_database_survives_full_disk(recovery):
     fault = PlannedFault.parse("2:after:disk-full@kube-ovn-control-plane")
-    assert scripts.run_script(recovery, ClusterSpec(), [fault], way=scripts.INTERPRETED).failures == ()
+    assert script_run.run_script(recovery, ClusterSpec(), [fault], way=script_run.INTERPRETED).failures == ()
 
 
 def test_client_stops_writing_before_recovery_starts(recovery):
     """Otherwise a follower's copy could lack the last write through no fault of the runbook."""
-    run = scripts.run_script(recovery, ClusterSpec(), seed=1, moved=True, way=scripts.INTERPRETED)
+    run = script_run.run_script(recovery, ClusterSpec(), seed=1, moved=True, way=script_run.INTERPRETED)
     writes = run.judged.history.writes
     assert run.failures == ()
     assert writes

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from harness.addons.lab.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from tests.support.lab.kubectl_commands import FIRST_POD, GROUPS, KUBECTL, NB_SOCKET, KubectlCase
 from tests.support.lab.session import needs_kubectl
 
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 NODE = "kube-ovn-control-plane4"
 SCRIPT_COMMANDS = (
     KubectlCase(f"{KUBECTL} get pod -l app=ovn-central -o jsonpath='{{.items[*].metadata.name}}'"),
@@ -81,7 +81,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     """Run ``lines`` as a script. Return each command's normalized output, and the changes made."""
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.command} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
-    run = scripts.run_script(path, ClusterSpec(spares=1), way=scripts.SANDBOX)
+    run = script_run.run_script(path, ClusterSpec(spares=1), way=script_run.SANDBOX)
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))
     return output.split("==\n"), [(change.what, change.client_name) for change in run.changes]
@@ -92,7 +92,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
 @pytest.mark.sampled("what the lab says in kubectl's place", 4)
 @pytest.mark.parametrize("group", ALL_GROUPS)
 def test_in_process_kubectl_matches_real_kubectl(group: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(scripts, "MAX_OUTPUT_BYTES", 10_000_000)
+    monkeypatch.setattr(script_run, "MAX_OUTPUT_BYTES", 10_000_000)
     handled, original_run = [], InProcessKubectl.run
 
     async def noted(self: InProcessKubectl, arguments: Sequence[str]) -> KubectlResult:

@@ -14,7 +14,7 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from kubernetes import client as kubernetes
+from kubernetes import client
 
 from harness.errors import ExitCode, OvnswapError, Refused, StepFailed
 from harness.executors.kube import api, credentials, executor, kubeconfig
@@ -168,7 +168,7 @@ def test_service_account_token_is_renewed_in_cluster(setup: Setup, monkeypatch: 
 def test_connection_settings_can_be_reused_by_plain_kubernetes_client_and_new_connection(setup: Setup) -> None:
     store_in_kubeconfig(setup, setup.token("alice"))
     connection = api.connect(None, CONTEXT)
-    assert kubernetes.VersionApi(kubernetes.ApiClient(connection.settings)).get_code().major == "1"
+    assert client.VersionApi(client.ApiClient(connection.settings)).get_code().major == "1"
     assert setup.run_exec(api.ApiServerClient(api.ClusterConnection(*connection[:4]))).ok
 
 

@@ -8,8 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from harness.addons.lab import machine_events as infrastructure
-from harness.addons.lab import practice_report as verdict
+from harness.addons.lab import machine_events, practice_report
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import Infrastructure
@@ -22,7 +21,7 @@ from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.messages import numbers_in
 
-BUILTIN_EVENTS = infrastructure.BUILTIN_EVENTS.read_text()
+BUILTIN_EVENTS = machine_events.BUILTIN_EVENTS.read_text()
 
 
 def run_event(lab: SimulatedExecutor, name: str, text: str = BUILTIN_EVENTS) -> list[str]:
@@ -54,7 +53,7 @@ def test_custom_event_can_label_taint_and_reboot_node() -> None:
         assert node["spec"]["taints"] == [{"key": "a", "value": "b", "effect": "NoSchedule"}]
         assert (node["metadata"]["labels"]["rack"], "old" in node["metadata"]["labels"]) == ("a", False)
     with pytest.raises(BadInput, match=r"events\.toml: \[x\].*'taint leader a=b'"):
-        infrastructure.parse_events('[x]\nsteps = ["taint leader a=b"]', "events.toml")
+        machine_events.parse_events('[x]\nsteps = ["taint leader a=b"]', "events.toml")
 
 
 def test_control_plane_roll_without_controller_loses_both_databases() -> None:
@@ -129,8 +128,8 @@ def test_stall_is_attributed_to_last_controller_change() -> None:
         RecordedRequest(25.0, "GET pods", "manager", 0),
         RecordedRequest(30.0, "PATCH deployments/ovn-central", "manager", 2),
     ]
-    commands = [verdict.timed_command(20.0, ("kubectl", "label", "node", "a", "b=c"))]
-    first, *rest = verdict.summary_lines(result, commands, verdict.client_changes(requests))
+    commands = [practice_report.timed_command(20.0, ("kubectl", "label", "node", "a", "b=c"))]
+    first, *rest = practice_report.summary_lines(result, commands, practice_report.client_changes(requests))
     assert numbers_in(first)[:-1] == [1, 1, 1], (
         "expected the counts of commands, mutating commands and changes by other clients"
     )

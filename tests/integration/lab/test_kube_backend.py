@@ -15,7 +15,7 @@ from fake_kube.objects import uid
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.errors import Locked, StepFailed
 from harness.executors import kube
-from harness.executors.kube import executor as kubernetes
+from harness.executors.kube import executor as kube_executor
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from tests.support.cli import ovnswap
@@ -129,7 +129,7 @@ def test_apply_recover_restores_quorum(lab: Lab, monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize("lab", [6.0], indirect=True)
 def test_apply_replace_swaps_member(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     """The lab runs slowly here, because at a higher speed the rollout pause would arrive too late."""
-    monkeypatch.setattr(kubernetes, "POLL_INTERVAL", 0.2)
+    monkeypatch.setattr(kube_executor, "POLL_INTERVAL", 0.2)
     old, new = SPEC.node_names()[1], SPEC.node_names()[3]
     options = ("--kubeconfig", str(lab.kubeconfig), "--context", CONTEXT, "--allow-cluster", lab.server.cluster_uid())
     result = ovnswap("apply", "replace", old, "--with", new, "--backend", "kube", *options, "-y")

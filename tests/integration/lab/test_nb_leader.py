@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks.execution import script_run
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
@@ -21,7 +21,7 @@ from tests.support.lab.session import Lab, needs_kubectl
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, *_, SPARE = SPEC.node_names()
-UNAVAILABLE = sandbox.unavailable_reason()
+UNAVAILABLE = bubblewrap.unavailable_reason()
 
 
 @pytest.mark.slow
@@ -39,7 +39,7 @@ def test_printed_commands_remove_nb_leader(verb: str, tmp_path: Path) -> None:
         commands += [f"ssh {node[1]} '{line.command}'" if node else line.command, "sleep 20"]
     path = tmp_path / "commands.sh"
     path.write_text("\n".join(commands), encoding="utf-8")
-    result = scripts.run_script(path, SPEC)
+    result = script_run.run_script(path, SPEC)
     assert (result.code, result.failures) == (0, ()), result.output[-3000:]
     assert sum("cluster/kick" in change.what for change in result.changes) == 2
 

@@ -11,8 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.lab import client as remote
-from harness.addons.lab import practice_report as verdict
+from harness.addons.lab import client, practice_report
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession, prepare
 from harness.cluster import run_record
@@ -55,33 +54,37 @@ def start_practice(cluster: SimulatedExecutor) -> tuple[PracticeSession, LabCloc
 def test_kubectl_subcommand_is_recognized_after_global_options() -> None:
     """collect.sh passes its options in this order."""
     options = "--context=lab", "--request-timeout=60s"
-    assert verdict.timed_command(0.0, ("kubectl", *options, "get", "node", "-o", "go-template={{.}}")).is_read_only
-    assert not verdict.timed_command(0.0, ("kubectl", *options, "delete", "pod", "get")).is_read_only
-    assert not verdict.timed_command(0.0, ("kubectl", "-n", "logs", "delete", "pod", "a")).is_read_only
+    assert practice_report.timed_command(
+        0.0, ("kubectl", *options, "get", "node", "-o", "go-template={{.}}")
+    ).is_read_only
+    assert not practice_report.timed_command(0.0, ("kubectl", *options, "delete", "pod", "get")).is_read_only
+    assert not practice_report.timed_command(0.0, ("kubectl", "-n", "logs", "delete", "pod", "a")).is_read_only
 
 
 def test_database_file_check_is_read_only_unless_other_commands_follow() -> None:
     prefix = "kubectl -n kube-system exec ovn-central-0 -c ovn-central --"
     check = "ovsdb-tool check-cluster /etc/ovn/ovnsb_db.db"
     through_shell = (*prefix.split(), "sh", "-c", "SCRIPT", "sh", f"{prefix} {check}", "sb")  # As in collect.sh.
-    assert verdict.timed_command(0.0, through_shell).is_read_only
-    assert verdict.timed_command(0.0, f"{prefix} {check}".split()).is_read_only
-    assert not verdict.timed_command(0.0, (*prefix.split(), "sh", "-c", f"{check} || rm /etc/ovn/*")).is_read_only
+    assert practice_report.timed_command(0.0, through_shell).is_read_only
+    assert practice_report.timed_command(0.0, f"{prefix} {check}".split()).is_read_only
+    assert not practice_report.timed_command(
+        0.0, (*prefix.split(), "sh", "-c", f"{check} || rm /etc/ovn/*")
+    ).is_read_only
 
 
 def test_summary_reports_write_stall_and_preceding_command(cluster: SimulatedExecutor) -> None:
     practice, clock = start_practice(cluster)
     clock.skip(30)
     commands = [
-        verdict.timed_command(5.0, ("kubectl", "get", "pod")),
-        verdict.timed_command(30.0, ("kubectl", "scale", "deploy", "--replicas=0", *LONG_ARGUMENTS)),
+        practice_report.timed_command(5.0, ("kubectl", "get", "pod")),
+        practice_report.timed_command(30.0, ("kubectl", "scale", "deploy", "--replicas=0", *LONG_ARGUMENTS)),
     ]
     cluster.scale("ovn-central", 0)
     clock.skip(90)
     cluster.scale("ovn-central", 3)
     clock.skip(60)
     result = practice.end()
-    lines = verdict.summary_lines(result, commands)
+    lines = practice_report.summary_lines(result, commands)
     assert lines[0].startswith("done: ")
     assert numbers_in(lines[0])[:2] == [2, 1], "expected the counts of commands and mutating commands"
     (nb,) = [line for line in lines if line.startswith("STALL:   nb")]
@@ -91,7 +94,7 @@ def test_summary_reports_write_stall_and_preceding_command(cluster: SimulatedExe
     assert len(nb) < 200
     (worst,) = labeled("\n".join(lines), "worst")
     assert worst.endswith("nb NO QUORUM, sb NO QUORUM")
-    html = render(verdict.build_report(result, commands, "a lab", "ovnswap lab"))
+    html = render(practice_report.build_report(result, commands, "a lab", "ovnswap lab"))
     assert "kubectl scale deploy --replicas=0" in html
     assert nb.removeprefix("STALL:").strip().partition(";")[0] in html
 
@@ -100,7 +103,7 @@ def test_summary_fails_if_cluster_is_left_unhealthy(cluster: SimulatedExecutor) 
     practice, clock = start_practice(cluster)
     practice.inject_fault({"fault": "node-down", "nodes": ["kube-ovn-control-plane2"]})
     clock.skip(60)
-    lines = verdict.summary_lines(practice.end(), [])
+    lines = practice_report.summary_lines(practice.end(), [])
     assert lines[0].startswith("failed: 0 commands")
     assert any(line.startswith("problem: nb server") for line in lines)
 
@@ -138,14 +141,14 @@ def test_same_seed_selects_same_surprise_fault(cluster: SimulatedExecutor) -> No
 def test_lab_client_can_query_status_and_inject_faults(lab: Lab) -> None:
     practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     lab.server.lab_endpoints |= {"status": practice.status, "fault": practice.inject_fault}
-    folder = remote.find_running_lab({})
+    folder = client.find_running_lab({})
     assert folder == lab.folder
-    assert re.match(r"client: .*\bnb \d", remote.send_request(folder, "status", {})["lines"][-1])
-    assert remote.send_request(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {
+    assert re.match(r"client: .*\bnb \d", client.send_request(folder, "status", {})["lines"][-1])
+    assert client.send_request(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {
         "changed": True
     }
     with pytest.raises(BadInput, match=r"'x'.*-> .*\bpause\b"):
-        remote.send_request(folder, "fault", {"fault": "x"})
+        client.send_request(folder, "fault", {"fault": "x"})
 
 
 def test_lab_status_is_not_positive_while_file_is_missing_or_port_is_blocked(lab: Lab) -> None:

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.procedures.request import PlanRequest, build_plan
@@ -25,7 +25,7 @@ REQUESTS = {
     "add": PlanRequest("guarded", "add", SPARE),
     "replace": PlanRequest("guarded", "replace", OLD_NODE, SPARE),
 }
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 OPERATOR_WAIT = "sleep 20"
 """A pause that stands in for an operator who waits until a step has finished."""
 MANUAL_STEP_OVERRIDE = r"""
@@ -41,7 +41,7 @@ def run_and_list_changes(path: Path, text: str) -> list[str]:
     differ in them.
     """
     path.write_text(text, encoding="utf-8")
-    run = scripts.run_script(path, SPEC)
+    run = script_run.run_script(path, SPEC)
     assert (run.code, run.failures) == (0, ()), run.output[-3000:]
     kicks = (
         re.sub(r"exec in ovn-central-\S+: .*cluster/kick (\S+) .*", r"kick \1", change.what) for change in run.changes

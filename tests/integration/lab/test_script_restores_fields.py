@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.procedures.request import PlanRequest, build_plan
@@ -16,7 +16,7 @@ from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 
 SPEC = ClusterSpec()
-UNAVAILABLE = sandbox.unavailable_reason()
+UNAVAILABLE = bubblewrap.unavailable_reason()
 DEPLOYMENT = "deployment ovn-central -n kube-system"
 PROLOGUE = f"""
 person() {{ :; }}
@@ -38,6 +38,6 @@ def test_script_restores_min_ready_seconds_value_that_was_set_after_planning(tmp
         plan = build_plan(PlanRequest("guarded", "remove", SPEC.node_names()[-1]), view, lab.files)
     path = tmp_path / "plan.sh"
     path.write_text(render_script(plan, plan.forecast(view), view).replace("\nnext=${1:-1}\n", PROLOGUE) + EPILOGUE)
-    result = scripts.run_script(path, SPEC)
+    result = script_run.run_script(path, SPEC)
     assert result.code == 0, result.output[-3000:]
     assert "result=45." in result.output

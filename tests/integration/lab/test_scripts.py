@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap as sandbox
-from harness.addons.runbooks.execution import script_run as scripts
+from harness.addons.lab.sandbox import bubblewrap
+from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution.program import runbook_to_script
 from harness.addons.runbooks.formats.source_file import interpreter_command
 from harness.cluster.spec import ClusterSpec
@@ -22,7 +22,7 @@ from tests.support.lab.session import has_ansible_kubernetes_collection, needs_k
 from tests.support.messages import mentions
 from tests.support.paths import RUNBOOKS_DIR, SCRIPTS_DIR
 
-SANDBOX_UNAVAILABLE = sandbox.unavailable_reason()
+SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"
 )
@@ -58,7 +58,7 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
     echo it ran
     """
     try:
-        run = scripts.run_script(write_script(tmp_path, text), ClusterSpec(members=1), way=scripts.SANDBOX)
+        run = script_run.run_script(write_script(tmp_path, text), ClusterSpec(members=1), way=script_run.SANDBOX)
         assert bystander.poll() is None
     finally:
         bystander.kill()
@@ -71,10 +71,10 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
 
 
 def test_script_is_not_run_without_sandbox(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sandbox, "unavailable_reason", lambda: "bubblewrap is not installed")
+    monkeypatch.setattr(bubblewrap, "unavailable_reason", lambda: "bubblewrap is not installed")
     marker = tmp_path / "ran"
     with pytest.raises(BadInput, match="bubblewrap is not installed"):
-        scripts.run_script(write_script(tmp_path, f"mkfifo {marker}"), SPEC)
+        script_run.run_script(write_script(tmp_path, f"mkfifo {marker}"), SPEC)
     result = ovnswap("rehearse", str(write_script(tmp_path, f"mkfifo {marker}")), "--as-is")
     assert (result.exit_code, "bubblewrap is not installed" in error_message(result)) == (2, True)
     assert not marker.exists()
@@ -122,10 +122,10 @@ def test_document_is_converted_to_script_for_inferred_cluster(tmp_path: Path) ->
     assert [line.split()[0] for _, line in commands[1::2]] == ["kubectl", "kubectl", "kubectl", "rm", "kubectl"]
     assert all(line.startswith("export OVNSWAP_LAB_HERE=b;") for _, line in commands[::2])
     assert all(DOCUMENT.splitlines()[number - 1].endswith(line) for number, line in commands[1::2])
-    spec = scripts.infer_program_cluster(document, SPEC)
+    spec = script_run.infer_program_cluster(document, SPEC)
     assert {entry.begins for entry in spec.ids} == {"d64b", "e9f7"}
-    assert scripts.infer_program_cluster(document, spec) is spec
-    assert scripts.infer_program_cluster(write_script(tmp_path, "kubectl get node\n"), SPEC) is SPEC
+    assert script_run.infer_program_cluster(document, spec) is spec
+    assert script_run.infer_program_cluster(write_script(tmp_path, "kubectl get node\n"), SPEC) is SPEC
 
 
 @sampled
@@ -136,7 +136,7 @@ def test_document_is_converted_to_script_for_inferred_cluster(tmp_path: Path) ->
 )
 def test_script_gets_same_verdict_in_sandbox_and_in_rehearsal(name: str, is_correct: bool) -> None:
     path = LITERAL / f"{name}.sh"
-    run = scripts.run_script(path, scripts.infer_program_cluster(path, SPEC))
+    run = script_run.run_script(path, script_run.infer_program_cluster(path, SPEC))
     assert (not run.failures) == is_correct, run.output
     rehearsal = ovnswap("rehearse", str(path), "--calm")
     assert (rehearsal.exit_code == 0) == is_correct, rehearsal.output
@@ -156,7 +156,7 @@ def test_script_can_read_only_referenced_non_hidden_files(tmp_path: Path) -> Non
     write_script(tmp_path, "secret", ".env")
     write_script(tmp_path, "secret", "other")
     text = '#!/bin/bash\nset -e\nsource "$(dirname "$0")/lib/ovn.sh"\nls -A\nfew\ncat .env\n'
-    run = scripts.run_script(write_script(tmp_path, text), SPEC)
+    run = script_run.run_script(write_script(tmp_path, text), SPEC)
     assert run.output.splitlines()[:2] == ["lib", "script.sh"]
     assert [(entry.file, entry.line) for entry in run.changes] == [(str(tmp_path / "lib" / "more.sh"), 1)]
     assert "secret" not in run.output
@@ -168,7 +168,7 @@ def test_script_can_read_only_referenced_non_hidden_files(tmp_path: Path) -> Non
 def test_carriage_returns_are_preserved_in_sandbox(tmp_path: Path) -> None:
     path = tmp_path / "script.sh"
     path.write_bytes(f"{KUBECTL} scale deploy kube-ovn-controller --replicas=1\r\n".encode())
-    assert 'invalid argument "1\\r"' in scripts.run_script(path, SPEC).output
+    assert 'invalid argument "1\\r"' in script_run.run_script(path, SPEC).output
 
 
 @needs_sandbox
@@ -177,7 +177,7 @@ def test_kubectl_command_after_node_shell_prompt_runs_outside_that_node(tmp_path
     """Lab nodes have no kubectl, so only the other commands run on the node itself."""
     prompt = "root@kube-ovn-control-plane2:~# "
     text = f"{prompt}{KUBECTL} scale deploy kube-ovn-controller --replicas=1\n{prompt}rm /etc/origin/ovn/ovnsb_db.db\n"
-    run = scripts.run_script(write_script(tmp_path, text, "session.txt"), SPEC)
+    run = script_run.run_script(write_script(tmp_path, text, "session.txt"), SPEC)
     assert [(entry.client_name, entry.lines[0]) for entry in run.changes] == [("kubectl scale", 1), ("kubectl exec", 2)]
     assert "exec in kube-ovn-control-plane2: " in run.changes[1].what
 
@@ -193,7 +193,7 @@ def test_document_without_commands_is_rejected() -> None:
 def test_document_commands_run_in_sandbox(tmp_path: Path) -> None:
     """The document's server IDs and ``kubectl ko`` must work, and node commands must run on the node."""
     document = write_script(tmp_path, DOCUMENT, "page.md")
-    run = scripts.run_script(document, scripts.infer_program_cluster(document, SPEC))
+    run = script_run.run_script(document, script_run.infer_program_cluster(document, SPEC))
     assert run.output.splitlines()[:2] == ["started removal"] * 2
     assert "exec in kube-ovn-control-plane2: sh -c rm -rf /etc/origin/ovn" in [entry.what for entry in run.changes]
     assert run.code == 0, "a final grep without a match must not fail the document"
@@ -228,10 +228,9 @@ EXPECTED_FAILURES = {
 def test_sample_script_gets_expected_verdict(name: str) -> None:
     program = interpreter_command(SCRIPTS_DIR / name, (SCRIPTS_DIR / name).read_text())[0]
     if shutil.which(program) is None or (name.endswith("by_module.yml") and not has_ansible_kubernetes_collection()):
-        pytest.skip(
-            f"{program} or one of its modules is not installed: {scripts.INSTALL_COMMANDS.get(program, 'install it')}"
-        )
-    run = scripts.run_script(SCRIPTS_DIR / name, SPEC)
+        fix = script_run.INSTALL_COMMANDS.get(program, "install it")
+        pytest.skip(f"{program} or one of its modules is not installed: {fix}")
+    run = script_run.run_script(SCRIPTS_DIR / name, SPEC)
     first = run.failures[0] if run.failures else ""
     assert (EXPECTED_FAILURES[name] in first, bool(first)) == (True, bool(EXPECTED_FAILURES[name])), run
     assert ("Wrong" in (SCRIPTS_DIR / name).read_text()) is bool(EXPECTED_FAILURES[name])
@@ -251,7 +250,7 @@ def test_script_run_is_deterministic(tmp_path: Path) -> None:
         tmp_path,
         f"{KUBECTL} delete pod -l ovn-nb-leader=true\n{ready}\n{KUBECTL} scale deploy ovn-central --replicas=2",
     )
-    first, second = (scripts.run_script(path, SPEC) for _ in range(2))
+    first, second = (script_run.run_script(path, SPEC) for _ in range(2))
     assert len(first.changes) == 2
     assert [(entry.at, entry.what) for entry in first.changes] == [(entry.at, entry.what) for entry in second.changes]
 
@@ -262,7 +261,9 @@ def test_script_run_is_deterministic(tmp_path: Path) -> None:
 def test_fault_is_injected_when_script_makes_specified_change(tmp_path: Path) -> None:
     node = SPEC.node_names()[0]
     text = f"{KUBECTL} scale deploy kube-ovn-controller --replicas=1; sleep 60; kubectl get node; date -u +%M:%S\n"
-    run = scripts.run_script(write_script(tmp_path, text), SPEC, [PlannedFault(1, Position.DURING, "node-loss", node)])
+    run = script_run.run_script(
+        write_script(tmp_path, text), SPEC, [PlannedFault(1, Position.DURING, "node-loss", node)]
+    )
     assert "NotReady" in run.output
     assert run.output.splitlines()[-1] == "01:00"
     assert run.failures == ()
@@ -275,7 +276,7 @@ def test_script_starts_with_initial_faults_applied(tmp_path: Path) -> None:
     members = SPEC.node_names()[:3]
     lost = replace(SPEC, begin=tuple(("node-loss", node) for node in members[1:]))
     text = "kubectl get node; kubectl -n kube-system rollout restart ds/kube-ovn-cni"
-    run = scripts.run_script(write_script(tmp_path, text), lost)
+    run = script_run.run_script(write_script(tmp_path, text), lost)
     assert run.output.count("NotReady") == 2
     assert run.leaderless_databases == ("nb", "sb")
     assert run.failures
@@ -300,18 +301,18 @@ def test_initial_fault_is_validated_against_inferred_nodes(tmp_path: Path) -> No
     ],
 )
 def test_inferred_cluster_has_nodes_named_in_program(name: str, text: str, tmp_path: Path) -> None:
-    assert "cp5" in scripts.infer_program_cluster(write_script(tmp_path, text, name), SPEC).node_names()
+    assert "cp5" in script_run.infer_program_cluster(write_script(tmp_path, text, name), SPEC).node_names()
 
 
 def test_inferred_cluster_has_removed_node_as_member_and_added_node_as_spare(tmp_path: Path) -> None:
     text = (
         "kubectl label node new kube-ovn/role=master\nkubectl ko nb kick 1a2b\nkubectl label node old kube-ovn/role-\n"
     )
-    spec = scripts.infer_program_cluster(write_script(tmp_path, text), SPEC)
+    spec = script_run.infer_program_cluster(write_script(tmp_path, text), SPEC)
     assert "old" in spec.node_names()[: spec.members]
     assert "new" in spec.node_names()[spec.members :]
 
 
 @pytest.mark.parametrize("text", ["import os\nos.listdir()", "def broken(:", "x = [1, 'kubectl']"])
 def test_program_without_node_names_gets_default_cluster(text: str, tmp_path: Path) -> None:
-    assert scripts.infer_program_cluster(write_script(tmp_path, text, "x.py"), SPEC) is SPEC
+    assert script_run.infer_program_cluster(write_script(tmp_path, text, "x.py"), SPEC) is SPEC

@@ -22,7 +22,7 @@ from harness.errors import BadInput, ExitCode, Locked, Refused
 from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations import backup as backup_operation
+from harness.operations import backup
 from harness.operations.backup_store import LOCK_FILE, STAGING_DIRECTORY, BackupStore, open_store
 from harness.util import private_files
 from tests.support.backups import insert, write_backup
@@ -76,7 +76,7 @@ class Backups:
 
 @pytest.fixture
 def backups(operators, tmp_path, monkeypatch) -> Backups:
-    monkeypatch.setattr(backup_operation, "LEADER_TIMEOUT", 4.0)
+    monkeypatch.setattr(backup, "LEADER_TIMEOUT", 4.0)
     client = operators.lab.client()
     client.start()
     operators.lab.sleep(1)
@@ -237,7 +237,7 @@ def test_backup_is_refused_without_quorum(backups):
 
 
 def test_backup_waits_for_election(backups, monkeypatch):
-    monkeypatch.setattr(backup_operation, "LEADER_TIMEOUT", 30.0)
+    monkeypatch.setattr(backup, "LEADER_TIMEOUT", 30.0)
     lab = backups.operators.lab
     leader = lab.view().leader(NB)[0]
     lab.inject(Fault(FaultKind.NODE_DOWN, (leader,)))

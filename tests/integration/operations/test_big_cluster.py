@@ -13,7 +13,7 @@ from harness.cluster import Versions, kube_objects, rollout_order
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.base import ObjectSnapshot
-from harness.executors.kube import list_cache as big_cluster
+from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated, SetEnv
@@ -40,8 +40,8 @@ class LargeCluster:
             return answer
 
         patch.setattr(LabApi, "request", counted)
-        patch.setattr(big_cluster, "MAX_UNCACHED_NODES", NODES - 1)
-        patch.setattr(big_cluster, "STALL_TIMEOUT", 20.0)
+        patch.setattr(list_cache, "MAX_UNCACHED_NODES", NODES - 1)
+        patch.setattr(list_cache, "STALL_TIMEOUT", 20.0)
         self.real = connect_kube_executor(lab, folder, patch)
 
     def outdated_ovs_nodes(self) -> list[str | None]:
@@ -137,9 +137,9 @@ def snapshot_of(cluster, *, whole: bool) -> ObjectSnapshot:
     return ObjectSnapshot(view.nodes if whole else view.labelled(), pods, view.workloads, {})
 
 
-def filled_cache(cluster, **objects) -> big_cluster.LargeClusterCache:
+def filled_cache(cluster, **objects) -> list_cache.LargeClusterCache:
     api = SimpleNamespace(find=lambda *_: None, **objects)
-    return big_cluster.LargeClusterCache(api, "kube-system", 0.0, snapshot_of(cluster, whole=True))
+    return list_cache.LargeClusterCache(api, "kube-system", 0.0, snapshot_of(cluster, whole=True))
 
 
 def test_cache_queries_nodes_in_node_ips_and_raft_members_even_if_they_have_no_pod() -> None:

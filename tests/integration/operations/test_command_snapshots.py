@@ -21,7 +21,7 @@ from click.testing import Result
 
 from harness.cli.app import COMMANDS, cli
 from harness.cluster.run_record import current_user
-from harness.operations import settings as run_settings
+from harness.operations import settings
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.golden import check
 from tests.support.hidden_programs import hide_installed_ovs
@@ -132,7 +132,7 @@ def test_output_after_killed_run_matches_snapshot(
     # A run ID is the current second and the process ID, so commands in one process could otherwise share an ID.
     seconds = itertools.count()
     clock = SimpleNamespace(now=lambda zone: datetime.fromtimestamp(next(seconds), zone))
-    monkeypatch.setattr(run_settings, "datetime", clock)
+    monkeypatch.setattr(settings, "datetime", clock)
     operators.killed_at("from sb", "apply", *REMOVE, "--yes")
     for name, arguments in AFTER_KILLED_RUN.items():
         record(name, arguments, operators.type(*arguments), tmp_path)

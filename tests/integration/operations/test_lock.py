@@ -13,7 +13,7 @@ from harness.errors import BadInput, ExitCode, Locked, StepFailed
 from harness.executors.kube import lease
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations import apply as operate
+from harness.operations import apply
 from tests.support.operations.backend_adapter import LabApi, lab, real  # noqa: F401
 
 
@@ -140,7 +140,7 @@ def test_lock_holder_is_considered_dead_only_in_same_pid_namespace(lab, real, ot
 
 def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, monkeypatch, tmp_path) -> None:
     """The second run starts while the first is planning, and again before it changes replicas and labels."""
-    store, codes, plan = operators.lab.kube.store, [], operate.replan
+    store, codes, plan = operators.lab.kube.store, [], apply.replan
 
     def second() -> None:
         before = store.version
@@ -148,7 +148,7 @@ def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, mo
         codes.append(operators.type("apply", "remove", "kube-ovn-control-plane2", "--yes", *journal).exit_code)
         assert store.version == before
 
-    monkeypatch.setattr(operate, "replan", lambda *args, **options: second() or plan(*args, **options))
+    monkeypatch.setattr(apply, "replan", lambda *args, **options: second() or plan(*args, **options))
     for change in ("scale", "label_node"):
         operators.before(change, second)
     first = operators.type("apply", "remove", "kube-ovn-control-plane3", "--yes", "--no-writes")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.pasted import cluster_spec as twin
+from harness.addons.pasted import cluster_spec
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cli.options.values import ClusterOptions
 from harness.cluster.spec import ClusterSpec
@@ -54,7 +54,7 @@ def test_lab_from_cluster_file_has_same_addresses_ids_and_plan(
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane2", "kube-ovn-control-plane4")
     plan, bound = build_plan(request, known.view, (known.files or {}).get), ClusterFingerprint.from_view(known.view)
     assert bound.clusters["nb"].startswith("a1b27dad")
-    with closing(make_lab(twin.spec_from_files([str(path)], ClusterOptions()).spec)) as lab:
+    with closing(make_lab(cluster_spec.spec_from_files([str(path)], ClusterOptions()).spec)) as lab:
         view = lab.view()
         assert [node.address for node in view.nodes] == [f"10.20.30.{number}" for number in range(3, 7)]
         assert bound.describe_difference(view) == ""

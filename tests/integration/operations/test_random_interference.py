@@ -23,7 +23,7 @@ from harness.executors.kube import lease
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.operations import apply as operate
+from harness.operations import apply
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ResumeRollout, RollNextPod
 from harness.runner import Progress
@@ -195,7 +195,7 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
 ) -> None:
     command = search.cycle("command", ["resume", "abort --back"])
     interfere = KINDS[search.cycle("interference", list(KINDS))]
-    flags, undo, prepare = ("--yes", "--no-writes"), [], operate.acquire_lock
+    flags, undo, prepare = ("--yes", "--no-writes"), [], apply.acquire_lock
     members, verb, node, spare = search.rng.choice((*CHANGES, (5, "replace", f"{NODE}5", f"{NODE}6")))
     with closing(SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=RECENT))) as lab:
         operators, request = Operators(lab, tmp_path, monkeypatch), PlanRequest("guarded", verb, node, spare)
@@ -218,7 +218,7 @@ def test_killed_run_is_resumed_or_rolled_back_despite_interference(
             return prepare(real, *arguments, **options)
 
         step = lease.LeaseLock.current_step
-        monkeypatch.setattr(operate, "acquire_lock", interfered)
+        monkeypatch.setattr(apply, "acquire_lock", interfered)
         ended = operators.type(*command.split(), *flags)
         search.count(injected=undo)
         search.expect(undo, f"{ended.output}\n{command}: the interference was never injected")

@@ -21,7 +21,7 @@ from harness.executor import Reply
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.report.run_outcome import client_lines
-from harness.runner import write_probe as cluster_writes
+from harness.runner import write_probe
 from harness.runner.final_write import await_write
 from harness.runner.write_probe import PodCommandRunner, WriteProbe
 from tests.support.cli import OLD_NODE, error_message
@@ -68,7 +68,7 @@ def wait_for_writes(lab: Any, probe: WriteProbe, more: int, databases: Sequence[
 def test_probe_writes_survive_leader_change_and_key_is_removed(
     real_ovsdb: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cluster_writes, "SLOW_INTERVAL", 0.02)
+    monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.02)
     with closing(executors.create("ovsdb", ClusterSpec(members=3, time_scale=0.1))) as lab:
         writes = WriteProbe(lab, "kube-1", exec_on_real_servers(lab), lambda: None)
         writes.start()
@@ -92,7 +92,7 @@ def test_probe_measures_stall_of_real_northd_but_not_time_of_exec(
     real_ovsdb: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Both databases accept writes throughout. Each exec takes 20 s on the lab's clock, and a write far less."""
-    monkeypatch.setattr(cluster_writes, "SLOW_INTERVAL", 0.02)
+    monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.02)
     with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, time_scale=0.02))) as lab:
         member, spare = lab.spec.node_names()
         northd = lab.machines.require_machine(member).northd_control  # type: ignore[attr-defined]
@@ -128,7 +128,7 @@ def test_probe_counts_failed_attempts_only_after_timeout_or_if_all_members_fail(
     attempts: list[tuple[float, float | None]], stall: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each attempt has the duration of the exec, and the duration in the pod if it succeeds."""
-    monkeypatch.setattr(cluster_writes, "RETRY_DELAY", 0.0)
+    monkeypatch.setattr(write_probe, "RETRY_DELAY", 0.0)
     remaining = iter(attempts)
     with closing(executors.create("sim", ClusterSpec())) as lab:
 
@@ -237,7 +237,7 @@ def test_probe_interval_grows_with_northd_loop_time(monkeypatch: pytest.MonkeyPa
 
 def test_probe_resumes_after_lock_is_renewed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise one write would appear to stall forever, and ``--max-stall`` would stop the run."""
-    monkeypatch.setattr(cluster_writes, "SLOW_INTERVAL", 0.001)
+    monkeypatch.setattr(write_probe, "SLOW_INTERVAL", 0.001)
     lab, doubts, written = executors.create("sim", ClusterSpec()), iter([True] * 3), threading.Event()
 
     def may_write() -> None:
@@ -265,4 +265,4 @@ def test_probe_reports_no_stall_if_only_its_current_member_is_blocked(real_ovsdb
         probe._write_next(Database.NB)
         history = probe.stop()
         assert history.acknowledged(Database.NB) == ("1",)
-        assert history.longest_stall(Database.NB) * lab.spec.time_scale < cluster_writes.WRITE_TIMEOUT
+        assert history.longest_stall(Database.NB) * lab.spec.time_scale < write_probe.WRITE_TIMEOUT

@@ -19,7 +19,7 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import violated_invariants
 from harness.tape import ScheduleSource
-from tests.support.fake_raft import mutants as wrong
+from tests.support.fake_raft import mutants
 
 pytestmark = pytest.mark.sampled("searches", 6)
 
@@ -49,18 +49,18 @@ class RaftMutant:
 
 
 MUTANTS = (
-    RaftMutant(wrong.half_elects, "S5"),
-    RaftMutant(wrong.votes_twice, "S2", faults=2),
-    RaftMutant(wrong.votes_for_any_log, "S8"),
-    RaftMutant(wrong.new_leader_tidies_up, "S4"),
-    RaftMutant(wrong.half_commits, "S7"),
-    RaftMutant(wrong.who_answers_is_a_quorum, "S7", faults=2),
-    RaftMutant(wrong.overwrites_what_it_has, "S6"),
-    RaftMutant(wrong.commits_without_a_match, "S6"),
-    RaftMutant(wrong.deposed_leader_is_obeyed, "S1", faults=2),
-    RaftMutant(wrong.answers_before_the_commit, "S17"),
-    RaftMutant(wrong.serves_before_the_commit, "S18"),
-    RaftMutant(wrong.ghost_is_replaced, "S13", fault_types=("wipe",)),
+    RaftMutant(mutants.half_elects, "S5"),
+    RaftMutant(mutants.votes_twice, "S2", faults=2),
+    RaftMutant(mutants.votes_for_any_log, "S8"),
+    RaftMutant(mutants.new_leader_tidies_up, "S4"),
+    RaftMutant(mutants.half_commits, "S7"),
+    RaftMutant(mutants.who_answers_is_a_quorum, "S7", faults=2),
+    RaftMutant(mutants.overwrites_what_it_has, "S6"),
+    RaftMutant(mutants.commits_without_a_match, "S6"),
+    RaftMutant(mutants.deposed_leader_is_obeyed, "S1", faults=2),
+    RaftMutant(mutants.answers_before_the_commit, "S17"),
+    RaftMutant(mutants.serves_before_the_commit, "S18"),
+    RaftMutant(mutants.ghost_is_replaced, "S13", fault_types=("wipe",)),
 )
 
 
@@ -84,7 +84,7 @@ def test_single_fault_reveals_that_deposed_leader_is_obeyed(monkeypatch: pytest.
     """The search stops at its first failure, which may need two faults, although this one is enough."""
     case = replace(REMOVE, hits=(PlannedFault.parse("8:during:partition@kube-ovn-control-plane"),))
     assert not single_run.run(case).has_failed
-    wrong.deposed_leader_is_obeyed(monkeypatch)
+    mutants.deposed_leader_is_obeyed(monkeypatch)
     assert violates("S1")(single_run.run(case))
 
 
@@ -94,7 +94,7 @@ def test_search_finds_no_failure_in_unmutated_model() -> None:
 
 def test_failing_case_passes_without_mutant() -> None:
     with pytest.MonkeyPatch.context() as patch:
-        wrong.half_elects(patch)
+        mutants.half_elects(patch)
         result = hunt.hunt(REMOVE, RUNS, DEFAULT_FAULT_TYPES).summary
     assert result is not None
     unmutated = single_run.run(result.case)

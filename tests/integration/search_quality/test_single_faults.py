@@ -15,7 +15,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
 
@@ -59,7 +59,7 @@ def sample(cases: Sequence[Case]) -> list[Case]:
 )
 def test_guarded_procedure_survives_any_single_fault(ovn_backend: str, plan_request: PlanRequest) -> None:
     case = Case(plan_request, ClusterSpec(members=3, spares=1), seed=7)
-    all_faults = tuple(fault_catalogue.FAULTS.values())
+    all_faults = tuple(catalogue.FAULTS.values())
     cases = single_faults.pseudorandom_order(
         list(single_faults.single_faults(case, single_faults.find_injection_points(case), all_faults))
     )

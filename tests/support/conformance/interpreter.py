@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from harness.cluster import MemberStatus, PendingServer, ServerEntry
-from tests.support.conformance import language as do
+from tests.support.conformance import language
 from tests.support.conformance.backends.protocol import NAME, CommandReply, RaftBackend
 
 POLL_INTERVAL = 0.1
@@ -22,8 +22,8 @@ REFUSALS = (
 
 
 def run_script(
-    backend: RaftBackend, script: Sequence[do.Operation], before_each: Callable[[], object] = lambda: None
-) -> do.Outcome:
+    backend: RaftBackend, script: Sequence[language.Operation], before_each: Callable[[], object] = lambda: None
+) -> language.Outcome:
     """Run each operation, then query every server. ``before_each`` can add delays between operations.
 
     An operation on a stopped or paused server does nothing and replies with the server's state.
@@ -33,10 +33,10 @@ def run_script(
     for index, operation in enumerate(script):
         before_each()
         replies.append(interpreter.do(operation))
-        if isinstance(operation, do.Wait) and interpreter.settled is not None:
+        if isinstance(operation, language.Wait) and interpreter.settled is not None:
             settled.append((index, interpreter.settled))
     before_each()
-    return do.Outcome(tuple(replies), interpreter.views(), tuple(settled))
+    return language.Outcome(tuple(replies), interpreter.views(), tuple(settled))
 
 
 class Interpreter:
@@ -45,13 +45,13 @@ class Interpreter:
     def __init__(self, backend: RaftBackend) -> None:
         self.backend = backend
         self.numbers: list[int] = []
-        self.settled: do.Views | None = None  # The server views at the end of the latest Wait.
+        self.settled: language.Views | None = None  # The server views at the end of the latest Wait.
         self.named: dict[str, int] = {}
         self._stopped: dict[int, str] = {}
         self._paused: dict[int, None] = {}
         self._copied: dict[int, None] = {}
 
-    def do(self, operation: do.Operation) -> str:
+    def do(self, operation: language.Operation) -> str:
         return HANDLERS[type(operation)](self, operation)
 
     # -- names ------------------------------------------------------------------------------------------------------
@@ -181,10 +181,10 @@ class Interpreter:
 
     def restore(self, op: do.Restore | do.RestoreJoinFile) -> str:
         number = self.number(op.server)
-        if isinstance(op, do.Restore) and number not in self._copied:
+        if isinstance(op, language.Restore) and number not in self._copied:
             return "no copy"
         self._end(op.server, self.backend.kill, "restored")
-        self.backend.restore(number, pristine=isinstance(op, do.RestoreJoinFile))
+        self.backend.restore(number, pristine=isinstance(op, language.RestoreJoinFile))
         return ""
 
     # -- network ----------------------------------------------------------------------------------------------------
@@ -350,15 +350,15 @@ class Interpreter:
     def view(self, number: int) -> do.View:
         crash_message = self.backend.death(number)
         if crash_message and number not in self._stopped:
-            return do.View(f"died: {normalize_error(crash_message)}")
+            return language.View(f"died: {normalize_error(crash_message)}")
         if not self.is_responsive(number):
-            return do.View("paused" if number in self._paused else self._stopped.get(number, "stopped"))
+            return language.View("paused" if number in self._paused else self._stopped.get(number, "stopped"))
         status = self.backend.status(number)
         if status is None:
-            return do.View("up", self._reply(self.backend.appctl(number, "cluster/status")))
+            return language.View("up", self._reply(self.backend.appctl(number, "cluster/status")))
         role = "leader" if status.is_leader else "follower" if status.has_leader else "leaderless"
         rows = self.backend.rows(number)
-        return do.View(
+        return language.View(
             "up",
             status.status,
             role,
@@ -382,7 +382,7 @@ def normalize_error(text: str) -> str:
 # -- conditions ------------------------------------------------------------------------------------------------------
 
 
-def is_formed(interpreter: Interpreter, op: do.Until) -> bool:
+def is_formed(interpreter: Interpreter, op: language.Until) -> bool:
     """Return whether exactly these servers form a cluster with a leader, equal logs and no pending changes."""
     statuses = [interpreter.status(server) for server in op.servers]
     expected = sorted(interpreter.backend.sid(interpreter.number(server))[:4] for server in op.servers)
@@ -397,22 +397,22 @@ def is_formed(interpreter: Interpreter, op: do.Until) -> bool:
     return settled and has_common_leader(interpreter, op) and len({s.log_end for s in statuses if s is not None}) == 1
 
 
-def has_common_leader(interpreter: Interpreter, op: do.Until) -> bool:
+def has_common_leader(interpreter: Interpreter, op: language.Until) -> bool:
     statuses = [interpreter.status(server) for server in op.servers]
     return (
         all(s is not None and s.has_leader for s in statuses) and len({s.term for s in statuses if s is not None}) == 1
     )
 
 
-def has_dropped_database(interpreter: Interpreter, op: do.Until) -> bool:
+def has_dropped_database(interpreter: Interpreter, op: language.Until) -> bool:
     return all(interpreter.is_responsive(server) and interpreter.status(server) is None for server in op.servers)
 
 
-def has_crashed(interpreter: Interpreter, op: do.Until) -> bool:
+def has_crashed(interpreter: Interpreter, op: language.Until) -> bool:
     return all(interpreter.backend.death(interpreter.number(server)) for server in op.servers)
 
 
-def check_row(interpreter: Interpreter, op: do.Until) -> bool:
+def check_row(interpreter: Interpreter, op: language.Until) -> bool:
     row_lists = [
         interpreter.backend.rows(interpreter.number(server))
         for server in op.servers
@@ -422,17 +422,17 @@ def check_row(interpreter: Interpreter, op: do.Until) -> bool:
     return len(row_lists) == len(op.servers) and all(is_present == (op.condition == "serves") for is_present in present)
 
 
-def for_all_statuses(condition: Callable[[MemberStatus, int], object]) -> Callable[[Interpreter, do.Until], bool]:
+def for_all_statuses(condition: Callable[[MemberStatus, int], object]) -> Callable[[Interpreter, language.Until], bool]:
     """Return a condition that holds if every server has a status that satisfies ``condition``."""
 
-    def holds(interpreter: Interpreter, op: do.Until) -> bool:
+    def holds(interpreter: Interpreter, op: language.Until) -> bool:
         statuses = [interpreter.status(server) for server in op.servers]
         return all(s is not None and condition(s, int(op.value or 0)) for s in statuses)
 
     return holds
 
 
-CONDITIONS: dict[str, Callable[[Interpreter, do.Until], bool]] = {
+CONDITIONS: dict[str, Callable[[Interpreter, language.Until], bool]] = {
     "formed": is_formed,
     "follows": has_common_leader,
     "gone": has_dropped_database,
@@ -480,42 +480,42 @@ FIELDS: dict[str, Callable[[Interpreter, MemberStatus], str]] = {
 }
 
 HANDLERS: dict[type[Any], Callable[[Interpreter, Any], str]] = {
-    do.Create: Interpreter.create,
-    do.Join: Interpreter.join,
-    do.Start: Interpreter.start,
-    do.Stop: Interpreter.stop,
-    do.Exit: Interpreter.exit,
-    do.Kill: Interpreter.kill,
-    do.Pause: Interpreter.pause,
-    do.Resume: Interpreter.resume,
-    do.Kick: Interpreter.kick,
-    do.Leave: Interpreter.leave,
-    do.ChangeTimer: Interpreter.change_timer,
-    do.Compact: Interpreter.compact,
-    do.Write: Interpreter.write,
-    do.Read: Interpreter.read,
-    do.FailureTest: Interpreter.failure_test,
-    do.Partition: Interpreter.partition,
-    do.OneWay: Interpreter.one_way,
-    do.Bridge: Interpreter.bridge,
-    do.CutAt: Interpreter.cut_at,
-    do.Heal: Interpreter.heal,
-    do.Wipe: Interpreter.wipe,
-    do.Copy: Interpreter.copy,
-    do.Restore: Interpreter.restore,
-    do.RestoreJoinFile: Interpreter.restore,
-    do.Run: Interpreter.run,
-    do.Wait: Interpreter.wait,
-    do.Until: Interpreter.until,
-    do.Look: Interpreter.query_status,
-    do.CheckCluster: Interpreter.check_cluster,
-    do.Call: Interpreter.call,
+    language.Create: Interpreter.create,
+    language.Join: Interpreter.join,
+    language.Start: Interpreter.start,
+    language.Stop: Interpreter.stop,
+    language.Exit: Interpreter.exit,
+    language.Kill: Interpreter.kill,
+    language.Pause: Interpreter.pause,
+    language.Resume: Interpreter.resume,
+    language.Kick: Interpreter.kick,
+    language.Leave: Interpreter.leave,
+    language.ChangeTimer: Interpreter.change_timer,
+    language.Compact: Interpreter.compact,
+    language.Write: Interpreter.write,
+    language.Read: Interpreter.read,
+    language.FailureTest: Interpreter.failure_test,
+    language.Partition: Interpreter.partition,
+    language.OneWay: Interpreter.one_way,
+    language.Bridge: Interpreter.bridge,
+    language.CutAt: Interpreter.cut_at,
+    language.Heal: Interpreter.heal,
+    language.Wipe: Interpreter.wipe,
+    language.Copy: Interpreter.copy,
+    language.Restore: Interpreter.restore,
+    language.RestoreJoinFile: Interpreter.restore,
+    language.Run: Interpreter.run,
+    language.Wait: Interpreter.wait,
+    language.Until: Interpreter.until,
+    language.Look: Interpreter.query_status,
+    language.CheckCluster: Interpreter.check_cluster,
+    language.Call: Interpreter.call,
 }
 
 
-def formation_steps(size: int, timer: int | None = None) -> do.Script:
+def formation_steps(size: int, timer: int | None = None) -> language.Script:
     """Return the operations that form a cluster of servers 1 to ``size``, with server 1 as the leader."""
-    steps: list[do.Operation] = [do.Create(1, timer), do.Until("formed", (1,))]
+    steps: list[language.Operation] = [language.Create(1, timer), language.Until("formed", (1,))]
     for number in range(2, size + 1):
-        steps += [do.Join(number, (1,)), do.Until("formed", tuple(range(1, number + 1)))]
+        steps += [language.Join(number, (1,)), language.Until("formed", tuple(range(1, number + 1)))]
     return tuple(steps)

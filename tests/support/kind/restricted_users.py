@@ -10,8 +10,7 @@ from typing import Any
 
 import yaml
 
-from harness.executors.kube.api import ApiRequestError, ApiServerClient
-from harness.executors.kube.api import connect as read_kubeconfig
+from harness.executors.kube.api import ApiRequestError, ApiServerClient, connect
 from tests.support.paths import ROOT
 
 SHIPPED = ROOT / "ci" / "rbac.yaml"
@@ -64,7 +63,7 @@ class Users:
 
         self._kubeconfig = kubeconfig
         self._context = context
-        self._client = client.ApiClient(read_kubeconfig(kubeconfig, context).settings)
+        self._client = client.ApiClient(connect(kubeconfig, context).settings)
         self._core = client.CoreV1Api(self._client)
         self._rbac = client.RbacAuthorizationV1Api(self._client)
         self._made: list[tuple[str, str]] = []
@@ -142,7 +141,7 @@ class Users:
 
 def is_allowed(kubeconfig: Path, context: str, verb: str, resource: str, group: str = "") -> bool:
     """Return whether the API server that handles this request grants the permission to the kubeconfig's user."""
-    api = ApiServerClient(read_kubeconfig(kubeconfig, context), patience=0.0)
+    api = ApiServerClient(connect(kubeconfig, context), patience=0.0)
     body = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",

@@ -7,8 +7,7 @@ import re
 import pytest
 
 from harness.addons.lab.practice import PracticeSession
-from harness.executors.kube import executor as kubernetes
-from harness.executors.kube import node_directory
+from harness.executors.kube import executor, node_directory
 from harness.procedures.steps import nodes
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab
@@ -18,7 +17,7 @@ CONTEXT = "ovnswap-lab"
 
 def assert_recovery_succeeds(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     """Wipe two of three members, run ``ovnswap apply recover``, and check that no acknowledged write is lost."""
-    for module, name in ((kubernetes, "POLL_INTERVAL"), (node_directory, "RETRY_DELAY"), (nodes, "PROPAGATION_DELAY")):
+    for module, name in ((executor, "POLL_INTERVAL"), (node_directory, "RETRY_DELAY"), (nodes, "PROPAGATION_DELAY")):
         monkeypatch.setattr(module, name, 0.2)
     practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     lab.server.call_between_requests(lambda: lab.server.clock.skip(20))

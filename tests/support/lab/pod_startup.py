@@ -27,8 +27,7 @@ from urllib3.exceptions import ProtocolError
 
 from ci.pinned import V1_16_2
 from harness import scenario
-from harness.addons.lab import practice
-from harness.addons.lab import workspace as surroundings
+from harness.addons.lab import practice, workspace
 from harness.addons.lab.server.app import ApiServer
 from harness.cluster import Database, kube_objects
 from harness.cluster.spec import ClusterSpec
@@ -140,7 +139,7 @@ def measure(directory, procedure_name, api):
         lab = stack.enter_context(closing(OvsdbExecutor(spec, loopback=True)))
         practice.prepare(lab)
         server = None if real else stack.enter_context(closing(ApiServer(lab, 1.0)))
-        kubeconfig = real.config if real else stack.enter_context(surroundings.state_directory(server)) / "kubeconfig"
+        kubeconfig = real.config if real else stack.enter_context(workspace.state_directory(server)) / "kubeconfig"
         kubectl = [
             real_kubernetes.INSTALL_DIR / "bin/kubectl",
             "--kubeconfig",

@@ -22,7 +22,7 @@ from typing import Any
 import pytest
 import trustme
 
-from fake_kube import resources as simulated
+from fake_kube.resources import RESOURCES
 from tests.support.paths import ROOT
 
 HOST = "127.0.0.1"
@@ -303,7 +303,7 @@ def record_schemas(server: Server, newer: dict[str, Any] | None = None) -> dict[
         types = newer["types"] | {
             name: _enrich_from_newer(entry, newer["types"].get(name, {})) for name, entry in types.items()
         }
-        for own in (f"{entry.api_version}/{entry.kind}" for entry in simulated.RESOURCES):
+        for own in (f"{entry.api_version}/{entry.kind}" for entry in RESOURCES):
             if own not in resources:
                 resources = {key: entry for key, entry in resources.items() if key.split("/")[-1] != own.split("/")[-1]}
                 resources[own], kinds[own] = newer["resources"][own], newer["kinds"][own]

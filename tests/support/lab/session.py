@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.lab import practice
-from harness.addons.lab import workspace as surroundings
+from harness.addons.lab import practice, workspace
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.server.app import ApiServer
 from harness.addons.lab.state_dirs import KUBECONFIG
@@ -61,6 +60,6 @@ class Lab:
 def start_lab(home: Path, spec: ClusterSpec = SPEC, speed: float = SPEED, backend: str = "sim") -> Iterator[Lab]:
     with closing(executors.create(backend, replace(spec, time_scale=1 / speed))) as cluster:
         practice.prepare(cluster)
-        with closing(ApiServer(cluster, speed)) as server, surroundings.state_directory(server) as folder:
+        with closing(ApiServer(cluster, speed)) as server, workspace.state_directory(server) as folder:
             base_env = {**os.environ, "HOME": str(home)}
-            yield Lab(cluster, server, folder, surroundings.build_environment(folder, speed, base_env))
+            yield Lab(cluster, server, folder, workspace.build_environment(folder, speed, base_env))

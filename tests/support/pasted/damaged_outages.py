@@ -18,7 +18,7 @@ from typing import Any
 from unittest import mock
 
 from harness.addons.pasted.collect import node_script
-from harness.cli.commands import plan as plan_command
+from harness.cli.commands import plan
 from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -166,7 +166,7 @@ def damage_lines(text: str, edits: list[dict[str, Any]]) -> str:
 
 @cache
 def _run(command: str, text: str) -> tuple[int, str, str]:
-    with mock.patch.object(plan_command, "estimate_durations", return_value=UNKNOWN_DURATIONS):
+    with mock.patch.object(plan, "estimate_durations", return_value=UNKNOWN_DURATIONS):
         result = ovnswap(*command.split(), "-", "-o", "json", stdin=text)
     assert "internal error" not in result.stderr, result.stderr
     return result.exit_code, result.stdout, result.stderr

@@ -13,7 +13,7 @@ from harness.cluster.addresses import host_of, join_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.executors.sim.machine import SimulatedMachine
 from harness.procedures.steps import CONTROLLER
-from tests.support.fake_kube.commands import Kubectl as Commands
+from tests.support.fake_kube.commands import Kubectl
 from tests.support.truth.address_lists import is_acceptable_list
 from tests.support.truth.lab import Lab
 from tests.support.truth.random_choices import RandomChoices
@@ -292,7 +292,7 @@ def drained(lab: Lab, draw: RandomChoices) -> ClusterProblem | None:
     victim = draw.choice("victim", member_names)
     inject(lab, FaultKind.NODE_DOWN, victim)
     lab.sleep(60.0)
-    Commands(lab.kube).drain(victim)
+    Kubectl(lab.kube).drain(victim)
     lab.sleep(draw.choice("time", (10.0, 300.0)))
     return ClusterProblem("dead node, drained", node_identifiers(lab, victim), nodes=(victim,))
 
@@ -306,7 +306,7 @@ def node_object_gone(lab: Lab, draw: RandomChoices) -> ClusterProblem | None:
     identifiers = node_identifiers(lab, victim)
     inject(lab, FaultKind.NODE_DOWN, victim)
     lab.sleep(60.0)
-    Commands(lab.kube).delete_node(victim)
+    Kubectl(lab.kube).delete_node(victim)
     lab.sleep(draw.choice("time", (60.0, 300.0)))
     return ClusterProblem("member without a Node object", identifiers, nodes=(identifiers[1],))
 

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import yaml
 
-from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.cmdline import kubectl_options
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.kubectl import GAP, format_objects
@@ -21,7 +21,7 @@ from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
 from harness.addons.lab.shell.interpreter import Endless, Streams, Unknown, read_nothing
 from harness.errors import StepFailed
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE
-from tests.support.fake_kube.commands import Kubectl as Controllers
+from tests.support.fake_kube.commands import Kubectl
 from tests.support.truth.lab import Lab
 
 __all__ = ["START_TIME", "Endless", "ShellResult", "Unknown", "run_command", "run_on_node"]
@@ -104,7 +104,7 @@ class ExtendedShell(OperatorShell):
         self.containers.nodes.programs = programs
 
     async def _kubectl(self, call) -> int:  # noqa: PLR0912, PLR0915 - one case per command
-        parts = [*kubectl.parse_kubectl_arguments(call.words)]
+        parts = [*kubectl_options.parse_kubectl_arguments(call.words)]
         names = [part for part in parts if isinstance(part, str)]
         options = {part.name: part for part in parts if not isinstance(part, str)}
         form, lab = options["output"].value if "output" in options else "", self._lab
@@ -145,7 +145,7 @@ class ExtendedShell(OperatorShell):
                 patch = {"spec": {"template": {"spec": {"containers": [{"name": container, "image": image}]}}}}
                 call.say(await said("patch", workload, "-p", json.dumps(patch)))
             case ["rollout", "undo", workload]:
-                Controllers(lab.kube).undo(workload.partition("/")[2])
+                Kubectl(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:
                 kind, _, name = workload.partition("/")
                 try:

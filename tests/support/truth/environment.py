@@ -14,8 +14,8 @@ from click.testing import CliRunner
 
 from harness.cli import change_output
 from harness.cli.app import INTERNAL_ERROR_EXIT_CODE, cli
-from harness.cli.commands import plan as plan_command
-from harness.cli.options import run as run_options
+from harness.cli.commands import plan
+from harness.cli.options.run import RunOptions
 from harness.cluster import CENTRAL, DATABASES, Report, health, run_record
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import Fault, FaultKind
@@ -23,9 +23,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.executors import kube
 from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube import executor as kube_executor
-from harness.executors.sim import client as sim_client
-from harness.executors.sim import database_files
-from harness.executors.sim import northd as sim_northd
+from harness.executors.sim import client, database_files, northd
 from harness.procedures.steps.kubectl_ko import find_leader_pod
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
@@ -138,21 +136,21 @@ class CliEnvironment:
 
     def __init__(self, spec: ClusterSpec, seed: int, folder: Path, patch: pytest.MonkeyPatch) -> None:
         for module, name, seconds in (
-            (sim_client, "WRITE_INTERVAL", 8.0),
-            (sim_client, "RETRY_DELAY", 4.0),
-            (sim_northd, "PERIOD", 4.0),
+            (client, "WRITE_INTERVAL", 8.0),
+            (client, "RETRY_DELAY", 4.0),
+            (northd, "PERIOD", 4.0),
             (kube_executor, "POLL_INTERVAL", 6.0),
         ):
             patch.setattr(module, name, seconds)  # Less frequent writes and polls are sufficient, and save CPU time.
         # Run IDs need a counter here, because many commands start in the same process and the same second.
-        runs: list[run_options.RunOptions] = []
+        runs: list[RunOptions] = []
 
-        def run_id(run: run_options.RunOptions, backend: str) -> str:
+        def run_id(run: RunOptions, backend: str) -> str:
             if not runs or runs[-1] is not run:
                 runs.append(run)
             return f"{backend}-{run.stamp}{len(runs)}"
 
-        patch.setattr(run_options.RunOptions, "run_id", run_id)
+        patch.setattr(RunOptions, "run_id", run_id)
         self.lab = Lab(spec, Tape(seed=seed))
         self.folder = folder
         self.runs: tuple[Any, ...] = ()
@@ -174,7 +172,7 @@ class CliEnvironment:
             ("connect", self._connect, kube),
             ("read_holder_and_runs", lambda *_: (None, self.runs), lease),
             ("read", lambda *_: None, lease),
-            ("estimate_durations", lambda *_: UNKNOWN_DURATIONS, change_output, plan_command),
+            ("estimate_durations", lambda *_: UNKNOWN_DURATIONS, change_output, plan),
             ("fsync", lambda _file: None, os),
         ):
             for module in modules:

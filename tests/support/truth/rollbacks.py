@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.commands import plan as plan_command
+from harness.cli.commands import plan
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -237,7 +237,7 @@ def follow(trial: Trial, instruction: Instruction) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(directory)
         # The estimate simulates the whole export, which would double the time of each test.
-        patch.setattr(plan_command, "_estimate_route", lambda *_: UNKNOWN_DURATIONS)
+        patch.setattr(plan, "_estimate_route", lambda *_: UNKNOWN_DURATIONS)
         for command in instruction.reverse:
             _run_reverse_command(trial.lab, command, directory)
     if (runbook := directory / "rollback.md").exists():

@@ -18,8 +18,7 @@ from types import TracebackType
 
 from fake_kube.objects import EPOCH
 from tests.support.pseudo_terminal import TerminalProgram
-from tests.support.truth.console import ShellResult, run_on_node
-from tests.support.truth.console import run_command as type_line
+from tests.support.truth.console import ShellResult, run_command, run_on_node
 from tests.support.truth.lab import Lab
 
 PROGRAM = """#!/bin/sh
@@ -90,14 +89,14 @@ class Terminal:
         if arguments == ["date", "+%s"]:  # A script compares the lock's expiry with this clock.
             return ShellResult(0, f"{int(EPOCH.timestamp() + self.lab.now())}\n")
         if arguments[0] == "date":
-            return type_line(self.lab, shlex.join(arguments))
+            return run_command(self.lab, shlex.join(arguments))
         self.calls.append(arguments[1:])
         self.lab.sleep(0.0 if "can-i" in arguments else TAKES)
         if self.interrupt_after and self.interrupt_after in " ".join(arguments):
             self.interrupt_after = ""
             os.write(self._terminal, b"\x03")
             assert self._interrupted.wait(60)
-        return type_line(self.lab, shlex.join(arguments))
+        return run_command(self.lab, shlex.join(arguments))
 
     def run(self, command: Sequence[str], pasted: Sequence[str] = (), go: int = 1000, *, old: bool = False) -> int:
         """Run ``command`` in the terminal and return its exit code.

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from fake_kube import cluster as fake_cluster
+from fake_kube import cluster
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.tape import Tape
@@ -31,7 +31,7 @@ def create_other_lab(nodes: tuple[tuple[str, str], ...] = ()) -> Lab:
     """Return a lab with its own UID and Raft cluster IDs. By default, its nodes equal those of any other lab."""
     spec = ClusterSpec(spares=1, nodes=nodes, clusters=(("nb", "11112222"), ("sb", "33334444")))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(fake_cluster, "uid", partial(fake_cluster.uid, "other"))
+        patch.setattr(cluster, "uid", partial(cluster.uid, "other"))
         lab = Lab(spec, Tape(seed=3))
     lab.sleep(60.0)
     return lab

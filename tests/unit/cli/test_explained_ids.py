@@ -14,9 +14,9 @@ import pytest
 from harness.addons.runbooks.lint.base import RULE_TEXTS
 from harness.cli.commands.explain import explanations, other_explanations
 from harness.cluster._logs.lines import MEANINGS
-from harness.invariants import CATALOGUE as PROPERTIES
-from harness.procedures.diagnosis import CATALOGUE as CONDITIONS
-from harness.procedures.safety_rules import RULES as SAFETY_RULES
+from harness.invariants import CATALOGUE
+from harness.procedures.diagnosis import CATALOGUE as CONDITION_CATALOGUE
+from harness.procedures.safety_rules import RULES
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
@@ -60,7 +60,7 @@ def find_check_ids(source: str, constants: Mapping[str, object]) -> set[str]:
 @cache
 def list_printed_ids() -> frozenset[str]:
     ids = {
-        *(entry.id for entry in (*CONDITIONS, *PROPERTIES, *SAFETY_RULES)),
+        *(entry.id for entry in (*CONDITION_CATALOGUE, *CATALOGUE, *RULES)),
         *(finding_id for _, _, finding_id in MEANINGS if finding_id),
         *(name for name, step in STEP_CLASSES_BY_NAME.items() if step.__module__.startswith("harness.")),
         *(*RULE_TEXTS, *SELECTABLE_FAULTS, *INITIAL_FAULTS, PRECONDITION_ID, COMPLETION_ID),

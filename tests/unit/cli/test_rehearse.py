@@ -20,7 +20,7 @@ from harness.cli.rehearsal_output import LiveEvents
 from harness.errors import ExitCode
 from harness.rehearsal import determinism, receipt, worker_pool
 from harness.rehearsal.case import PlannedFault
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
 from tests.support.cli import WITH_DEFAULT_SIGNALS, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
@@ -75,7 +75,7 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     assert switch_restarts.split()[0] == "ovs-ovn:"
     assert explanation
     assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())
-    assert any(fault_catalogue.get_fault("wipe").words in event for event in trace)
+    assert any(catalogue.get_fault("wipe").words in event for event in trace)
 
 
 def failure_traces(text: str) -> list[tuple[list[str], str]]:
@@ -138,7 +138,7 @@ def test_schedules_option_multiplies_number_of_runs(
 def test_at_option_prints_event_log_of_passing_run() -> None:
     result = ovnswap(*REMOVE, "--at", f"9:during:crash@{FIRST}")
     assert result.exit_code == 0, result.stderr
-    assert fault_catalogue.get_fault("crash").words in result.stdout
+    assert catalogue.get_fault("crash").words in result.stdout
     assert result.stdout.rstrip().endswith("outcome: done")
 
 

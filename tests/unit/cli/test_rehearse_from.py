@@ -14,7 +14,7 @@ import pytest
 
 from fake_raft.file import write
 from fake_raft.file_data import Schema
-from harness.addons.pasted import cluster_spec as twin
+from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.runbooks import SelectedRunbook, bind_to_lab
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
@@ -261,7 +261,7 @@ def fault_free_outcome(page: str, *options: str) -> list[str]:
 def test_lab_spec_has_nodes_election_timer_and_releases_of_input(tmp_path: Path) -> None:
     nodes = tmp_path / "nodes.txt"
     nodes.write_text(NODES.replace("NotReady", "Ready"))
-    spec = twin.spec_from_files([*PASTED, str(nodes)], ClusterOptions(kube_ovn="v1.12.0")).spec
+    spec = cluster_spec.spec_from_files([*PASTED, str(nodes)], ClusterOptions(kube_ovn="v1.12.0")).spec
     assert spec.nodes == (
         ("kube-ovn-control-plane", "172.18.0.3"),
         ("kube-ovn-control-plane2", "172.18.0.5"),
@@ -279,14 +279,14 @@ def test_lab_spec_has_nodes_election_timer_and_releases_of_input(tmp_path: Path)
 
 
 def test_lab_spec_names_nodes_by_address_without_pod_listing() -> None:
-    spec = twin.spec_from_files(PASTED[1:], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files(PASTED[1:], ClusterOptions()).spec
     assert [name for name, _ in spec.nodes] == ["172.18.0.3", "172.18.0.4", "172.18.0.5"]
 
 
 def test_node_that_is_not_ready_is_down_in_lab(tmp_path: Path) -> None:
     nodes = tmp_path / "nodes.txt"
     nodes.write_text(NODES)
-    spec = twin.spec_from_files([*PASTED, str(nodes)], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files([*PASTED, str(nodes)], ClusterOptions()).spec
     assert spec.down == ("kube-ovn-control-plane3",)
     with closing(open_lab(Case(PlanRequest("guarded", "remove", OLD_NODE), spec))) as lab:
         node = lab.view().node("kube-ovn-control-plane3")
@@ -326,7 +326,7 @@ def test_lab_is_built_from_ipv6_cluster(tmp_path: Path) -> None:
     for path in PASTED:
         paths.append(tmp_path / Path(path).name)
         paths[-1].write_text(Path(path).read_text().replace("172.18.0.", "fd00:10::"))
-    spec = twin.spec_from_files([str(path) for path in paths], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files([str(path) for path in paths], ClusterOptions()).spec
     assert spec.nodes == (
         ("kube-ovn-control-plane", "fd00:10::3"),
         ("kube-ovn-control-plane2", "fd00:10::5"),
@@ -334,7 +334,7 @@ def test_lab_is_built_from_ipv6_cluster(tmp_path: Path) -> None:
     )
     summary = single_run.run(Case(PlanRequest("guarded", "remove", OLD_NODE), spec))
     assert summary.verdict is Verdict.DONE, summary.reasons
-    unnamed = twin.spec_from_files([str(path) for path in paths[1:]], ClusterOptions()).spec
+    unnamed = cluster_spec.spec_from_files([str(path) for path in paths[1:]], ClusterOptions()).spec
     assert [name for name, _ in unnamed.nodes] == ["fd00-10--3", "fd00-10--4", "fd00-10--5"]
 
 
@@ -342,7 +342,7 @@ def test_lab_is_built_from_ipv6_cluster(tmp_path: Path) -> None:
 
 
 def test_lab_starts_with_data_from_given_database_files(copied: dict[tuple[str, Database], Path]) -> None:
-    spec = twin.spec_from_files([str(path) for path in copied.values()], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files([str(path) for path in copied.values()], ClusterOptions()).spec
     assert len(spec.files) == 6
     assert [address for _, address in spec.nodes] == ["172.18.0.3", "172.18.0.4", "172.18.0.5"]
     summaries = {(host, db): database_files.summarize_file(path, "3.1") for (host, db), path in copied.items()}
@@ -372,7 +372,7 @@ def load_disk(path: Path, database: Database) -> Any:
 
 def test_lab_needs_only_one_file_per_database(copied: dict[tuple[str, Database], Path]) -> None:
     paths = [str(copied["172.18.0.4", database]) for database in DATABASES]
-    spec = twin.spec_from_files([*paths, PASTED[0]], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files([*paths, PASTED[0]], ClusterOptions()).spec
     assert [name for name, _ in spec.nodes] == [
         "kube-ovn-control-plane",
         "kube-ovn-control-plane2",
@@ -383,7 +383,7 @@ def test_lab_needs_only_one_file_per_database(copied: dict[tuple[str, Database],
 
 
 def test_same_database_files_give_same_digest(copied: dict[tuple[str, Database], Path]) -> None:
-    spec = twin.spec_from_files([str(path) for path in copied.values()], ClusterOptions()).spec
+    spec = cluster_spec.spec_from_files([str(path) for path in copied.values()], ClusterOptions()).spec
     case = Case(PlanRequest("guarded", "remove", "172.18.0.3"), spec, seed=3)
     assert single_run.run(case).digest == single_run.run(case).digest
 
@@ -419,7 +419,7 @@ def test_summarize_file_accepts_ssl_address(copied: dict[tuple[str, Database], P
 
 def spec_error(*paths: str, **options: Any) -> str:
     with pytest.raises(BadInput) as caught:
-        twin.spec_from_files(paths, ClusterOptions(**options))
+        cluster_spec.spec_from_files(paths, ClusterOptions(**options))
     assert "\n" not in str(caught.value)
     return str(caught.value)
 
@@ -476,7 +476,7 @@ def test_size_options_conflict_with_from_option(option: str) -> None:
 
 
 def test_lab_spec_reports_assumed_software_versions() -> None:
-    derived = twin.spec_from_files(PASTED, ClusterOptions())
+    derived = cluster_spec.spec_from_files(PASTED, ClusterOptions())
     assert derived.spec.versions == EXAMPLE_VERSIONS
     assert any(mentions(text, "v1.13.15") for text in derived.assumptions)
     assert any(mentions(text, "nb 4984", "nb d64b") for text in derived.assumptions)

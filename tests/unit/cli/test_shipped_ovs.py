@@ -13,7 +13,7 @@ import click
 import pytest
 
 from harness.cli.app import cli
-from harness.executors.sim import executor as simulator
+from harness.executors.sim import executor
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.messages import labeled
 from tests.support.paths import RELEASED_DIR
@@ -69,7 +69,7 @@ def simulated_ovs(monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
     def run(*arguments: str) -> str:
         releases: list[str] = []
         with monkeypatch.context() as patch:
-            patch.setattr(simulator, "by_version", lambda release: releases.append(release) or sys.exit())
+            patch.setattr(executor, "by_version", lambda release: releases.append(release) or sys.exit())
             result = ovnswap(*arguments)
         assert releases, result.output
         return releases[0]

@@ -9,7 +9,7 @@ import sys
 import click
 import pytest
 
-from harness.cli import app as cli
+from harness.cli import app
 from tests.support.cli import OLD_NODE, TEXT, ovnswap
 from tests.support.paths import ROOT
 
@@ -44,7 +44,7 @@ def imported_modules(*arguments: str) -> set[str]:
 def test_version_and_help_import_no_subcommand(option: str) -> None:
     modules = imported_modules(option)
     assert not HEAVY & modules
-    assert not {f"harness.cli.commands.{name}" for name in cli.COMMANDS} & modules
+    assert not {f"harness.cli.commands.{name}" for name in app.COMMANDS} & modules
 
 
 def test_json_plan_from_files_imports_no_heavy_package() -> None:
@@ -66,7 +66,7 @@ def test_explain_does_not_import_runbook_reader() -> None:
     assert "harness.addons.runbooks.reader" not in modules
 
 
-@pytest.mark.parametrize("name", cli.COMMANDS)
+@pytest.mark.parametrize("name", app.COMMANDS)
 def test_each_listed_command_exists(name: str) -> None:
     command = getattr(importlib.import_module(f"harness.cli.commands.{name}"), name)
     assert isinstance(command, click.Command)

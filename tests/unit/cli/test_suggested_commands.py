@@ -10,14 +10,14 @@ from pathlib import Path
 import click
 import pytest
 
-from harness.cli import suggestions as same_cluster
+from harness.cli import suggestions
 from harness.cli.options.values import ClusterOptions
 from harness.cli.suggestions import ClusterArguments, add_cluster_arguments
 from tests.support.cli import OLD_NODE, PAGE, ovnswap
 
 LOST = PAGE.parent / "clusters" / "majority-lost.txt"
 GONE = "--gone kube-ovn-control-plane2 --gone kube-ovn-control-plane3"
-REAL = same_cluster.real_cluster_arguments(ClusterOptions(kube_context="prod"))
+REAL = suggestions.real_cluster_arguments(ClusterOptions(kube_context="prod"))
 FILE = ClusterArguments(("my file",), ("--backend", "kube", "--context", "NAME"), ("--context", "NAME"))
 
 
@@ -46,7 +46,7 @@ def test_cluster_options_are_appended_to_each_suggested_command_once(
     cluster: ClusterArguments, text: str, expected: str
 ) -> None:
     with click.Context(click.Command("status")):
-        same_cluster.set_current_cluster(cluster)
+        suggestions.set_current_cluster(cluster)
         assert add_cluster_arguments(text) == expected
         assert add_cluster_arguments(expected) == expected
     assert add_cluster_arguments(text) == text
@@ -84,7 +84,7 @@ def test_plan_suggests_commands_with_exact_arguments(
 
 def test_suggested_command_has_shell_quoted_arguments() -> None:
     with click.Context(click.Command("plan")):
-        same_cluster.set_current_cluster(REAL)
-        command = same_cluster.suggest("apply", "restore", "it's; a backup")
+        suggestions.set_current_cluster(REAL)
+        command = suggestions.suggest("apply", "restore", "it's; a backup")
         assert add_cluster_arguments(command) == command
     assert shlex.split(command)[1:] == ["apply", "restore", "it's; a backup", "--backend", "kube", "--context", "prod"]

@@ -17,7 +17,7 @@ import re
 from harness.cluster import Database
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executors import kube
-from harness.executors.kube import executor as kubernetes
+from harness.executors.kube import executor as kube_executor
 from harness.executors.kube import node_directory, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.invariants.actions import MUTATING_METHODS
@@ -240,7 +240,7 @@ def test_kick_returns_server_error_as_reply(server: ApiServer, executor: Kuberne
         socket.end(2)
 
     server.exec = command
-    assert executor.kick(Database.SB, "n2", "abcd") == kubernetes.Reply(2, "unknown server abcd")
+    assert executor.kick(Database.SB, "n2", "abcd") == kube_executor.Reply(2, "unknown server abcd")
 
 
 def test_remove_chassis_skips_terminating_and_unready_pods(server: ApiServer, executor: KubernetesExecutor) -> None:

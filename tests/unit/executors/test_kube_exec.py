@@ -7,7 +7,7 @@ import gzip
 import hashlib
 import json
 import os
-import socket as sockets
+import socket
 import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
@@ -164,7 +164,7 @@ def test_exit_code_counts_as_query_failure_only_if_program_is_missing(
 
 
 def test_exec_is_not_started_if_connection_is_refused(tmp_path: Path) -> None:
-    with sockets.socket() as reserved:
+    with socket.socket() as reserved:
         reserved.bind(("127.0.0.1", 0))  # Nothing listens on this port, and no other process can take it.
         url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
         result = pod_exec.run(

@@ -22,8 +22,7 @@ from harness.executors.kube import lease, pod_exec
 from harness.executors.kube.api import ApiRequestError
 from harness.procedures.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
 from harness.procedures.steps.projection import with_central_pods, with_workload
-from harness.runner import journal
-from harness.runner import write_probe as cluster_writes
+from harness.runner import journal, write_probe
 from harness.runner.write_probe import ProbeHistory, WriteProbe
 from tests.support.messages import mentions
 from tests.support.operations.api_faults import edit_next_response, failing, intercept_once
@@ -149,7 +148,7 @@ def test_probe_retries_failed_write_on_next_member_then_waits(lab, answer) -> No
     writes._write(NB, 7.0)
     assert queried_pods[0] == view.central_pod(view.leader(NB)[0]).name
     assert len(set(queried_pods[:3])) == 3
-    assert waits == [(3, cluster_writes.RETRY_DELAY), (4, 7.0)]
+    assert waits == [(3, write_probe.RETRY_DELAY), (4, 7.0)]
     assert writes.history().acknowledged(NB) == ("1",)
 
 

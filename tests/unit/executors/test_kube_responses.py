@@ -25,8 +25,7 @@ from harness.errors import BadInput, Inconclusive, Locked, OvnswapError, Refused
 from harness.executor import Reply, WaitTimeout
 from harness.executors.base import ObjectSnapshot
 from harness.executors.kube import api as kube_api
-from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, permissions, pod_exec
-from harness.executors.kube import list_cache as big_cluster
+from harness.executors.kube import discovery, lease, list_cache, node_directory, ovsdb_commands, permissions, pod_exec
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 from tests.support.cluster_descriptions import build_cluster
@@ -387,7 +386,7 @@ def test_database_file_of_follower_is_read_if_it_knows_no_leader(scripted, comma
 
 
 def test_large_cluster_view_notices_label_removed_after_full_list(lab, real, monkeypatch):
-    monkeypatch.setattr(big_cluster, "MAX_UNCACHED_NODES", 3)
+    monkeypatch.setattr(list_cache, "MAX_UNCACHED_NODES", 3)
     real.label_node(D, *real.installation.label)
     real.view()
     real.label_node(D, real.installation.label[0], None)
@@ -395,7 +394,7 @@ def test_large_cluster_view_notices_label_removed_after_full_list(lab, real, mon
 
 
 def test_large_cluster_view_does_not_read_individual_nodes(real, monkeypatch):
-    monkeypatch.setattr(big_cluster, "MAX_UNCACHED_NODES", 3)
+    monkeypatch.setattr(list_cache, "MAX_UNCACHED_NODES", 3)
     real.view()
     intercept_once(real, "read_node", failing(403))
     assert len(real.view().nodes) == 4
@@ -708,9 +707,9 @@ def test_cache_treats_ovs_pods_as_restarted_only_if_daemonset_status_confirms_it
     monkeypatch, listed, status, rolled_out, seconds, old
 ):
     """``old`` lists the nodes whose ovs-ovn pod is outdated or unready. None means that a full list is needed."""
-    monkeypatch.setattr(big_cluster.kube_objects, "is_rolled_out", lambda item: item["done"])
+    monkeypatch.setattr(list_cache.kube_objects, "is_rolled_out", lambda item: item["done"])
     objects = SimpleNamespace(find=lambda *_: None if rolled_out is None else {"done": rolled_out})
-    big = big_cluster.LargeClusterCache(objects, "ns", 0.0, full_list := object_snapshot(listed))
+    big = list_cache.LargeClusterCache(objects, "ns", 0.0, full_list := object_snapshot(listed))
     now = object_snapshot(NEW, **status)._replace(nodes=full_list.nodes, pods=())
     merged = [big.merge_into(now, set(), (), at) for at in (0, seconds)][-1]
     new = now.workloads[1].env
@@ -734,6 +733,6 @@ def test_cache_polls_ready_node_until_its_ovs_pod_is_replaced(monkeypatch, now, 
     read = SimpleNamespace(
         parse_pod=lambda item, *_: item["pod"], parse_node=lambda item, _: item, container_with_variable=lambda *_: ""
     )
-    monkeypatch.setattr(big_cluster, "kube_objects", read)
+    monkeypatch.setattr(list_cache, "kube_objects", read)
     objects = SimpleNamespace(list=lambda *_: pods, find=lambda *where: view.node(where[-1]))
-    assert big_cluster.LargeClusterCache(objects, "ns", 0.0, object_snapshot(NEW))._is_restarting("c") == is_restarting
+    assert list_cache.LargeClusterCache(objects, "ns", 0.0, object_snapshot(NEW))._is_restarting("c") == is_restarting

@@ -18,8 +18,7 @@ import pytest
 
 from harness.addons.runbooks.execution.script_run import open_sandbox_lab
 from harness.cluster.spec import ClusterSpec
-from harness.executors.ovsdb import database_files as log_files
-from harness.executors.ovsdb import jsonrpc, linux, run_directories
+from harness.executors.ovsdb import database_files, jsonrpc, linux, run_directories
 from harness.executors.ovsdb.clock import Workers
 from harness.executors.ovsdb.database_files import Format
 
@@ -48,9 +47,9 @@ HEADER = {
 }
 
 
-def write_and_read(path: Path, *bodies: dict[str, Any], tail: bytes = b"") -> log_files.DatabaseLog:
+def write_and_read(path: Path, *bodies: dict[str, Any], tail: bytes = b"") -> database_files.DatabaseLog:
     (path / "file.db").write_bytes(records(*bodies) + tail)
-    log = log_files.read(path / "file.db")
+    log = database_files.read(path / "file.db")
     assert log is not None
     return log
 
@@ -95,13 +94,13 @@ def test_read_detects_that_server_has_left(tmp_path: Path) -> None:
 
 
 def test_read_classifies_missing_invalid_and_standalone_files(tmp_path: Path) -> None:
-    assert log_files.read(tmp_path / "none") is None
+    assert database_files.read(tmp_path / "none") is None
     path = tmp_path / "file.db"
     for content in (b"", b"garbage\n", b"OVSDB CLUSTER 99 abc\n{}"):
         path.write_bytes(content)
-        assert log_files.read(path) == log_files.DatabaseLog(Format.OTHER)
+        assert database_files.read(path) == database_files.DatabaseLog(Format.OTHER)
     path.write_bytes(records({"name": "OVN_Northbound"}).replace(b"CLUSTER", b"JSON"))
-    log = log_files.read(path)
+    log = database_files.read(path)
     assert log is not None
     assert (log.format, log.name) == (Format.STANDALONE, "OVN_Northbound")
 
@@ -109,13 +108,13 @@ def test_read_classifies_missing_invalid_and_standalone_files(tmp_path: Path) ->
 def test_server_id_can_be_set_only_in_file_of_joining_server(tmp_path: Path) -> None:
     path = tmp_path / "file.db"
     path.write_bytes(records({"name": "X", "remote_addresses": [AT[B]], "server_id": A, "local_address": AT[A]}))
-    log_files.set_server_id(path, C)
-    log = log_files.read(path)
+    database_files.set_server_id(path, C)
+    log = database_files.read(path)
     assert log is not None
     assert (log.sid, log.joined) == (C, False)
     path.write_bytes(records(HEADER))
     with pytest.raises(ValueError, match="joining"):
-        log_files.set_server_id(path, C)
+        database_files.set_server_id(path, C)
 
 
 # -- JSON-RPC ---------------------------------------------------------------------------------------------------------

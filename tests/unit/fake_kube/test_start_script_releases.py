@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from ci.kind import release_rules
-from fake_kube import start_script as script
+from fake_kube import start_script
 from fake_kube.profile import kube_ovn_profile
 from fake_kube.start_script import FileInspection, FileKind, RaftHeaderFile
 from tests.support.paths import ROOT
@@ -47,19 +47,19 @@ class Start:
 
 
 ACTIONS = {
-    script.ArchiveFile: "archive_file",
-    script.DeleteFile: "remove_file",
-    script.CreateCluster: "create_cluster",
-    script.ConvertStandalone: "convert_standalone",
-    script.JoinCluster: "join_cluster",
-    script.Rejoin: "rejoin",
-    script.Serve: "serve",
+    start_script.ArchiveFile: "archive_file",
+    start_script.DeleteFile: "remove_file",
+    start_script.CreateCluster: "create_cluster",
+    start_script.ConvertStandalone: "convert_standalone",
+    start_script.JoinCluster: "join_cluster",
+    start_script.Rejoin: "rejoin",
+    start_script.Serve: "serve",
 }
 
 
 def run_model(start: Start) -> list[str]:
     """Return the model's changes to the nb file, followed by ``serve`` if it reaches the leader checker."""
-    requests = script.start_script(start.variables, kube_ovn_profile(start.release))
+    requests = start_script.start_script(start.variables, kube_ovn_profile(start.release))
     files, actions = {"nb": start.nb_file, "sb": MEMBER}, []
     response: object = None
     while True:
@@ -70,14 +70,16 @@ def run_model(start: Start) -> list[str]:
         response = ""
         if type(request) in ACTIONS:
             actions.append(ACTIONS[type(request)])
-            files["nb"] = MISSING if isinstance(request, (script.ArchiveFile, script.DeleteFile)) else MEMBER
-        elif isinstance(request, script.InspectFile):
+            files["nb"] = (
+                MISSING if isinstance(request, (start_script.ArchiveFile, start_script.DeleteFile)) else MEMBER
+            )
+        elif isinstance(request, start_script.InspectFile):
             response = files[request.db]
-        elif isinstance(request, script.QueryLeader) and request.address == start.leader:
-            response = script.LeaderQueryResult.LEADER
-        elif isinstance(request, script.StartServer) and files[request.db] is GARBAGE:
+        elif isinstance(request, start_script.QueryLeader) and request.address == start.leader:
+            response = start_script.LeaderQueryResult.LEADER
+        elif isinstance(request, start_script.StartServer) and files[request.db] is GARBAGE:
             response = "unexpected file format"
-        elif isinstance(request, script.WriteGlobal) and start.disconnected in request.databases:
+        elif isinstance(request, start_script.WriteGlobal) and start.disconnected in request.databases:
             response = "database connection failed"
 
 

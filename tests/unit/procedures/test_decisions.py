@@ -18,8 +18,7 @@ from harness.cluster.forecast import Forecast
 from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Capability, Reply, WaitTimeout
 from harness.procedures import remedies
-from harness.procedures.planning import order_search as orders
-from harness.procedures.planning import order_steps
+from harness.procedures.planning import order_search, order_steps
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.cluster_descriptions import AT, NAMES, abbreviate_addresses, build_cluster
@@ -242,7 +241,7 @@ def format_moves(members, options, view):
     dead = sum(1 << at for at, host in enumerate(hosts) if not getattr(view.node_at(host), "ready", False))
     kinds = "unsteered" not in options, "deletes" in options, "careless" not in options
     first = first._replace(kept="kept" in options)
-    change = orders.OrderSearch(first, sum(1 << hosts.index(host) for host in after), dead, *kinds)
+    change = order_search.OrderSearch(first, sum(1 << hosts.index(host) for host in after), dead, *kinds)
     result = []
     for (verb, what), state, cost in change.list_moves(first):
         target = (

@@ -10,8 +10,7 @@ from typing import Any
 
 import pytest
 
-from harness.cluster import CENTRAL, kube_objects
-from harness.cluster import installation as deployed
+from harness.cluster import CENTRAL, installation, kube_objects
 from harness.cluster.preflight import REFUSED, WARN
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
@@ -90,4 +89,6 @@ def test_plan_checks_workload_setting(
 @pytest.mark.parametrize("field", ["subPath", "subPathExpr"])
 def test_database_volume_with_sub_path_is_refused(lab: SimulatedExecutor, field: str) -> None:
     with pytest.raises(Refused):
-        deployed.parse_installation(edit_object(lab, CENTRAL, {f"{CONTAINER}.volumeMounts.1.{field}": "db"}), [], "")
+        installation.parse_installation(
+            edit_object(lab, CENTRAL, {f"{CONTAINER}.volumeMounts.1.{field}": "db"}), [], ""
+        )

@@ -15,7 +15,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import PeerConnection
 from harness.errors import BadInput
 from harness.invariants import Invariant
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import KeepPodForLast, Scale, SetAside, Step, StopMachine, projection
@@ -93,7 +93,7 @@ def test_leader_status_that_names_other_leader_is_reported_as_inconsistent() -> 
 def test_log_command_uses_previous_only_for_crashed_container() -> None:
     cluster = healthy(3)
     cluster.put_pod(cluster.pod_on(A).name, restarts=2).put_pod(cluster.pod_on(B).name, restarts=2, ready=False)
-    assert [kubectl.log(cluster.view(), node).endswith(" --previous") for node in (A, B)] == [False, True]
+    assert [advice_commands.log(cluster.view(), node).endswith(" --previous") for node in (A, B)] == [False, True]
 
 
 def test_keep_pod_for_last_step_reports_missing_leader_before_unready_pod() -> None:

@@ -14,7 +14,7 @@ from harness.procedures import documented
 from harness.procedures.plan import Plan, load
 from harness.procedures.repair import repair
 from harness.procedures.steps import AwaitReturn, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside
-from harness.report import json_data as data
+from harness.report import json_data
 from tests.support.cli import apply_without_loss, error_of, ovnswap
 from tests.support.messages import labeled, mentions
 from tests.support.views import Cluster, healthy, names_of
@@ -149,7 +149,7 @@ def test_renaming_database_files_is_blocked_while_server_is_member():
 def test_repair_plan_round_trips_through_json():
     view = damaged(healthy(3), NB)
     plan = repair(view, C)
-    assert load(data.dump(plan.as_dict()), "plan.json") == plan
+    assert load(json_data.dump(plan.as_dict()), "plan.json") == plan
 
 
 def test_apply_repairs_kicked_member_in_lab():

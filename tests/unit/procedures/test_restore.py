@@ -22,7 +22,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.restore import NETWORK_POLICY_NOTE, restore
 from harness.procedures.steps import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.projection import with_workload
-from harness.report import json_data as data
+from harness.report import json_data
 from harness.report.wording import subject
 from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.backups import create_backup, delete, insert, write_backup
@@ -52,7 +52,7 @@ def test_restore_plan_describes_backup_and_backs_up_current_data(tmp_path):
     assert any("Neutron" in note for note in plan.notes), "other writers must be resynchronized too"
     assert re.search(r"\b\d+ m?s\b", plan.notes[0]), "it was written just now, so its age is in seconds"
     assert [type(step).__name__ for step in plan.steps[:3]] == ["CompareBackup", "Backup", "RestoreBackup"]
-    assert load(data.dump(plan.as_dict()), "plan.json") == plan
+    assert load(json_data.dump(plan.as_dict()), "plan.json") == plan
 
 
 def test_restore_rejects_unusable_file(tmp_path):
@@ -224,7 +224,7 @@ def test_restore_selects_method_by_blocking_time(tmp_path, election_timer, step_
     assert not plan.refusals
     assert "Address_Set: 4 added, 1 deleted" in plan.notes[1]
     assert PlanRequest.from_plan(plan).offline == (step_type is StageBackup)
-    assert load(data.dump(plan.as_dict()), "plan.json") == plan
+    assert load(json_data.dump(plan.as_dict()), "plan.json") == plan
 
 
 @pytest.mark.parametrize("offline", [False, True])

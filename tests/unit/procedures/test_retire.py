@@ -19,7 +19,7 @@ from harness.procedures.guarded import retire
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, StopMachine
-from harness.report import json_data as data
+from harness.report import json_data
 from tests.support.cli import OLD_NODE, error_of, ovnswap
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
@@ -34,7 +34,7 @@ def test_retire_appends_node_deletion_to_removal():
     removal = guarded.remove(view, C)
     assert plan.steps[: len(removal.steps)] == removal.steps
     assert tuple(map(type, plan.steps[len(removal.steps) :])) == KUBERNETES_STEPS
-    assert load(data.dump(plan.as_dict()), "plan.json") == plan
+    assert load(json_data.dump(plan.as_dict()), "plan.json") == plan
     assert PlanRequest.from_plan(plan).subject == f"remove {C} --from-kubernetes"
 
 

@@ -10,8 +10,7 @@ from harness.cluster import CENTRAL, Database, health
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import NothingToDo
 from harness.procedures import remedies
-from harness.procedures.planning import order_search as orders
-from harness.procedures.planning import order_steps
+from harness.procedures.planning import order_search, order_steps
 from harness.procedures.recover_errors import APPLY_EXPLANATION
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ClearFiles, RemoveStale, StopCentral, kubectl_ko
@@ -85,7 +84,9 @@ def test_restart_of_non_member_is_allowed_without_quorum():
 
 def test_plan_is_refused_if_search_finds_no_order(monkeypatch):
     monkeypatch.setattr(
-        order_steps, "find_best_order", lambda _: orders.SearchResult((), orders.OrderCost(), orders.MAX_STATES)
+        order_steps,
+        "find_best_order",
+        lambda _: order_search.SearchResult((), order_search.OrderCost(), order_search.MAX_STATES),
     )
     assert [check.id for check in plan("3", "add", "d").refusals] == ["NO-ORDER"]
 

@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from ci.kind import release_rules
-from fake_kube import start_script as s
+from fake_kube import start_script as start_script_model
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile
 from fake_kube.start_script import (
     FileInspection,
@@ -154,45 +154,45 @@ def _with_header(file: FileInspection, header: RaftHeaderFile | None) -> FileIns
 def format_request(request: Request) -> str:  # noqa: PLR0911, PLR0912
     """Convert a request of fake_kube's script to the equivalent function call in ``decisions.sh``."""
     match request:
-        case s.InspectFile(db=db):
+        case start_script_model.InspectFile(db=db):
             return f"file_state {db}"
-        case s.QueryLeader(address=address, db=db):
+        case start_script_model.QueryLeader(address=address, db=db):
             return f"leads {address} {db}"
-        case s.QueryClusterIds(db=db, addresses=addresses):
+        case start_script_model.QueryClusterIds(db=db, addresses=addresses):
             return " ".join(["live_cluster_ids", db, *addresses])
-        case s.DeleteFile(db=db, header=False):
+        case start_script_model.DeleteFile(db=db, header=False):
             return f"remove_file {db}"
-        case s.ArchiveFile(db=db, header=header):
+        case start_script_model.ArchiveFile(db=db, header=header):
             return f"{'archive_header' if header else 'archive_file'} {db}"
-        case s.FixCluster(db=db):
+        case start_script_model.FixCluster(db=db):
             return f"fix_cluster {db}"
-        case s.CreateCluster(db=db):
+        case start_script_model.CreateCluster(db=db):
             return f"create_cluster {db}"
-        case s.CreateStandalone(db=db):
+        case start_script_model.CreateStandalone(db=db):
             return f"create_standalone {db}"
-        case s.ConvertStandalone(db=db):
+        case start_script_model.ConvertStandalone(db=db):
             return f"convert_standalone {db}"
-        case s.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
+        case start_script_model.JoinCluster(db=db, remotes=remotes, cid=cid, sid=sid):
             return " ".join(["join_cluster", db, cid or "-", sid or "-", *remotes])
-        case s.Rejoin(db=db, remotes=remotes):
+        case start_script_model.Rejoin(db=db, remotes=remotes):
             return " ".join(["rejoin", db, *remotes])
-        case s.StartServer(db=db, bootstrap=bootstrap):
+        case start_script_model.StartServer(db=db, bootstrap=bootstrap):
             return f"start_server {db} {'bootstrap' if bootstrap else '-'}"
-        case s.AwaitConnected(db=db):
+        case start_script_model.AwaitConnected(db=db):
             return f"await_connected {db}"
-        case s.SetVersionCompatibility(addresses=addresses, value=value):
+        case start_script_model.SetVersionCompatibility(addresses=addresses, value=value):
             return " ".join(["set_version_compatibility", value, *addresses])
-        case s.WriteGlobal():
+        case start_script_model.WriteGlobal():
             return "write_global"
-        case s.StartNorthd(addresses=addresses):
+        case start_script_model.StartNorthd(addresses=addresses):
             return " ".join(["start_northd", *addresses])
-        case s.StopAll():
+        case start_script_model.StopAll():
             return "stop_all"
-        case s.SleepFor(seconds=seconds):
+        case start_script_model.SleepFor(seconds=seconds):
             return f"pause {seconds:g}"
-        case s.Serve():
+        case start_script_model.Serve():
             return "serve"
-        case s.Print(text=text):
+        case start_script_model.Print(text=text):
             return f"say {text}"
     raise AssertionError(request)
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.cluster import DATABASES
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.executors import create
@@ -31,7 +31,7 @@ def plan_for_cluster(spec: ClusterSpec, text: str = "") -> Plan:
         view = lab.view()
     if not text:
         return documented.remove(view, OLD_NODE)
-    (parsed,) = runbook.read_runbook(text.encode(), "a.sh", view, OLD_NODE)
+    (parsed,) = reader.read_runbook(text.encode(), "a.sh", view, OLD_NODE)
     return parsed.plan()
 
 

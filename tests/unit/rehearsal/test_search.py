@@ -18,7 +18,7 @@ from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import forked_runs, single_run, worker_pool
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults import catalogue as fault_catalogue
+from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
 from harness.util.tagged_text import has_tag
@@ -58,7 +58,7 @@ def test_fault_free_removal_is_done_and_keeps_quorum() -> None:
 
 
 @pytest.mark.sampled("searches", 6)
-@pytest.mark.parametrize("fault", [name for name, t in fault_catalogue.FAULTS.items() if t.hands is None])
+@pytest.mark.parametrize("fault", [name for name, t in catalogue.FAULTS.items() if t.hands is None])
 def test_every_node_fault_has_measurable_effect(fault: str) -> None:
     """Each fault hits the leader while a pod is being replaced."""
     number = step(REMOVE, "roll pod 1 of 3")
@@ -134,7 +134,7 @@ def test_fault_target_nb_leader_is_resolved_at_injection_time() -> None:
     ("role", "node"), [("leaver", THIRD), ("first", FIRST), ("sb-leader", FIRST), ("nb-follower", SECOND)]
 )
 def test_fault_target_given_as_role_selects_expected_node(role: str, node: str) -> None:
-    expected = f"{node}: {fault_catalogue.get_fault('crash').words}"
+    expected = f"{node}: {catalogue.get_fault('crash').words}"
     assert any(event.startswith(expected) for _, event in event_log(REMOVE, f"1:before:crash@{role}"))
 
 
@@ -229,9 +229,7 @@ def test_fault_injection_points_cover_every_step_and_record_node_roles() -> None
 def test_workers_return_same_results_in_same_order_as_single_process() -> None:
     chosen = [point for point in single_faults.find_injection_points(REMOVE) if point.title == "roll pod 2 of 3"][:1]
     cases = list(
-        single_faults.single_faults(
-            REMOVE, chosen, [fault_catalogue.get_fault("crash"), fault_catalogue.get_fault("lost-answer")]
-        )
+        single_faults.single_faults(REMOVE, chosen, [catalogue.get_fault("crash"), catalogue.get_fault("lost-answer")])
     )
     assert len(cases) == 4
     single_process = [summary.digest for summary in worker_pool.run(cases, 1)]

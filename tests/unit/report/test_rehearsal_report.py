@@ -10,8 +10,7 @@ import pytest
 
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
-from harness.rehearsal import campaign as rehearse
-from harness.rehearsal import single_run
+from harness.rehearsal import campaign, single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.estimate import Estimate
 from harness.report.rehearsal_text import replay_command
@@ -32,8 +31,8 @@ def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPat
     def interrupt(*_: object) -> None:
         raise SystemExit(99)
 
-    monkeypatch.setattr(rehearse, "run_rehearsal", interrupt)
-    monkeypatch.setattr(rehearse, "estimate_simulated", lambda *_: Estimate(1.2, 2))
+    monkeypatch.setattr(campaign, "run_rehearsal", interrupt)
+    monkeypatch.setattr(campaign, "estimate_simulated", lambda *_: Estimate(1.2, 2))
     result = ovnswap("rehearse", "remove", OLD_NODE, "--runs", "1000")
     assert result.exit_code == 99
     assert mentions(labeled(result.stderr, "expected")[0], "1,000", "10 min")
@@ -41,13 +40,13 @@ def test_rehearse_prints_estimate_before_first_run(monkeypatch: pytest.MonkeyPat
 
 def test_replay_command_keeps_file_name_with_spaces() -> None:
     case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1))
-    assert shlex.split(replay_command(case, rehearse.ReplayArguments("my plan.md")))[2] == "my plan.md"
+    assert shlex.split(replay_command(case, campaign.ReplayArguments("my plan.md")))[2] == "my plan.md"
 
 
 @pytest.mark.slow
 def test_replay_command_repeats_run_with_ovs_batch_size() -> None:
     case = Case(PlanRequest("guarded", "remove", OLD_NODE, at_once=3), ClusterSpec(spares=1))
-    command = shlex.split(replay_command(case, rehearse.ReplayArguments(f"remove {OLD_NODE}")))
+    command = shlex.split(replay_command(case, campaign.ReplayArguments(f"remove {OLD_NODE}")))
     replayed = json.loads(ovnswap(*command[1:], "-o", "json").stdout)
     assert replayed["digest"] == single_run.run(case).digest
 

@@ -26,8 +26,7 @@ from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations, format_clock, format_minutes
-from harness.report import terminal as tables
-from harness.report import text
+from harness.report import terminal, text
 from harness.report._exports.rollback import find_rollbacks
 from harness.report.plan_commands import step_command_lines, step_commands
 from harness.report.plan_markdown import render_runbook
@@ -325,7 +324,7 @@ def test_wrap_command_preserves_shell_words(name: str) -> None:
 def test_colorized_plan_is_unchanged_at_any_terminal_width(width: int) -> None:
     plan, view = plan_and_view("guarded replace")
     shown = plan, plan.forecast(view), step_command_lines(plan.steps, view)
-    assert render_text(tables.colorize_plan(plan_lines(*shown)), width).splitlines() == plan_lines(*shown)
+    assert render_text(terminal.colorize_plan(plan_lines(*shown)), width).splitlines() == plan_lines(*shown)
 
 
 def test_durations_are_formatted_as_clock_and_as_words() -> None:
@@ -364,7 +363,7 @@ def test_status_limits_number_of_non_member_nodes() -> None:
     assert {A, B, C} < set(shown)
     assert len(shown) == 3 + text.MAX_UNINVOLVED_NODES
     assert mentions("\n".join(text.status_lines(status)), 480, "-o json")
-    assert mentions(render_text(tables.colorize_status(text.status_lines(status)), 200), 480)
+    assert mentions(render_text(terminal.colorize_status(text.status_lines(status)), 200), 480)
 
 
 @pytest.mark.parametrize("width", [40, 100])
@@ -372,7 +371,7 @@ def test_finding_commands_are_not_wrapped_at_any_width(width: int) -> None:
     status = build_status_report(healthy(3).crash(C).view())
     todo = re.findall(r"kubectl [^()\n]+", "\n".join(text.status_lines(status, wide=True)))
     assert len(todo) > 1
-    shown = render_text(tables.colorize_status(text.status_lines(status, wide=True)), width).splitlines()
+    shown = render_text(terminal.colorize_status(text.status_lines(status, wide=True)), width).splitlines()
     for command in todo:
         assert any(command in line for line in shown), command
 
@@ -380,7 +379,7 @@ def test_finding_commands_are_not_wrapped_at_any_width(width: int) -> None:
 @pytest.mark.parametrize("width", [40, 100, 200])
 def test_node_names_are_not_truncated_at_any_width(width: int) -> None:
     view = healthy(3, 1).view()
-    shown = render_text(tables.colorize_status(text.status_lines(build_status_report(view))), width)
+    shown = render_text(terminal.colorize_status(text.status_lines(build_status_report(view))), width)
     assert "…" not in shown
     for node in view.nodes:
         assert f"{node.name} " in shown
@@ -392,7 +391,7 @@ def test_status_prints_brackets_literally() -> None:
     view = healthy(3).view()
     node = replace(view.nodes[0], name="[bold]x[/bold]")
     status = build_status_report(replace(view, nodes=(node, *view.nodes[1:])))
-    assert "[bold]x[/bold]" in render_text(tables.colorize_status(text.status_lines(status)), 200)
+    assert "[bold]x[/bold]" in render_text(terminal.colorize_status(text.status_lines(status)), 200)
 
 
 def test_status_fits_80_columns_except_for_commands() -> None:

@@ -16,7 +16,7 @@ from harness.executor import Capability, Reply
 from harness.invariants import Monitor, RunContext
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.procedures.steps._restore import _require_same_schema
 from harness.procedures.steps.manual import KickSilent
 from harness.procedures.steps.projection import explain_swappable
@@ -66,7 +66,7 @@ def test_step_command_has_expected_target_or_duration(step, cluster, expected):
 
 def test_roll_command_waits_for_replacement_of_unscheduled_pod():
     view = healthy(3).put_pod(POD[C], node=None, ready=False).view()
-    assert "while ! kubectl get" in lines.roll_one_pod_commands(view, view.pods_of(CENTRAL)[2], None, "")[1]
+    assert "while ! kubectl get" in command_lines.roll_one_pod_commands(view, view.pods_of(CENTRAL)[2], None, "")[1]
 
 
 @pytest.mark.parametrize(("ready", "pod"), [(True, POD[A]), (False, "<POD>")])

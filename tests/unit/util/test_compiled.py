@@ -12,7 +12,7 @@ from importlib.machinery import EXTENSION_SUFFIXES
 import pytest
 
 import harness
-from bench import compile as build
+from bench import compile as bench_compile
 from harness.procedures.plan import is_python_procedure
 from harness.util import compiled
 
@@ -125,7 +125,7 @@ def test_environment_variable_enables_extensions_only_for_local_simulation(clone
 
 def test_no_interpreted_rehearsal_class_inherits_from_compiled_class():
     """Such a class could not be instantiated, which only a real build would otherwise reveal."""
-    compiled_modules = {path.removesuffix(".py").replace("/", ".") for path in build._sources(compiled.ROOT)}
+    compiled_modules = {path.removesuffix(".py").replace("/", ".") for path in bench_compile._sources(compiled.ROOT)}
     plain = {module.name for module in pkgutil.walk_packages(harness.__path__, "harness.")} - compiled_modules
     values = [value for name in sorted(plain) if ".inside" not in name for value in vars(import_module(name)).values()]
     classes = {value for value in values if isinstance(value, type) and value.__module__ in plain}

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate import script_campaign
 from harness.addons.gate._scripts.bash_check import is_sandbox_required
 from harness.addons.gate._scripts.program_lab import infer_program_lab
 from harness.addons.gate.engine import GateSettings
@@ -55,7 +55,7 @@ def score_script_mutants(
     changes nothing.
     """
     is_expired, path = partial(settings.is_expired, settings.clock()), Path(subject.file)
-    case = Case(as_is.SCRIPT_REQUEST, infer_program_lab(subject, notify))
+    case = Case(script_campaign.SCRIPT_REQUEST, infer_program_lab(subject, notify))
     baseline = run_script(path, case.spec, arguments=subject.arguments)
     if baseline.failures or not baseline.changes:
         raise BadInput(
@@ -89,7 +89,7 @@ def _evaluate_mutant(
 ) -> MutantResult | None:
     """Return the result for ``mutant``, or None if testing was stopped before it was known."""
     name, data = mutant
-    script = as_is.Script(Path(subject.file), subject.arguments, data, stubs=subject.stubs)
+    script = script_campaign.Script(Path(subject.file), subject.arguments, data, stubs=subject.stubs)
     if SYNTAX_ERROR.search(script.run(case).output):
         return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", 1, case)
     try:

@@ -7,15 +7,13 @@ from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from typing import Any
 
-from fake_kube import api_errors as answers
-from fake_kube import budgets, resources, templates
+from fake_kube import api_errors, budgets, resources, templates
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object, format_timestamp, parse_timestamp, uid
 from fake_kube.resources import Resource
 from fake_kube.store import ObjectKey, WatchEvent, key_of
 from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube import schemas
-from harness.addons.lab.kube import services as network
+from harness.addons.lab.kube import schemas, services
 from harness.addons.lab.kube.derived_objects import DerivedObjects
 from harness.addons.lab.kube.events import Events
 from harness.addons.lab.protocols import LabCluster
@@ -62,7 +60,7 @@ class LabObjects:
             for name in ("controller-manager", "etcd-0", "scheduler")
         ]
         roles = schemas.load_schemas(self.release)["objects"].values()
-        for item in (*roles, *components, *network.initial_services(cluster.kube)):
+        for item in (*roles, *components, *services.initial_services(cluster.kube)):
             meta = {"uid": uid(*key_of(item)), "creationTimestamp": format_timestamp(0.0)}
             self._store.put({**item, "metadata": item["metadata"] | meta})
         self._notified_version = self._store.version
@@ -71,8 +69,8 @@ class LabObjects:
         self._generators: dict[Resource, Callable[[], Iterable[Object]]] = {
             resources.REPLICASETS: derived.replicasets,
             resources.CONTROLLER_REVISIONS: derived.controller_revisions,
-            resources.ENDPOINT_SLICES: partial(network.endpoint_slices, cluster.kube),
-            resources.ENDPOINTS: partial(network.endpoints, cluster.kube),
+            resources.ENDPOINT_SLICES: partial(services.endpoint_slices, cluster.kube),
+            resources.ENDPOINTS: partial(services.endpoints, cluster.kube),
             self._store.resources["ServiceAccount"]: partial(derived.per_namespace, "ServiceAccount", "default"),
             self._store.resources["ConfigMap"]: partial(
                 derived.per_namespace, "ConfigMap", "kube-root-ca.crt", data={"ca.crt": authority}
@@ -240,7 +238,7 @@ class LabObjects:
     # ``how`` holds the options of :class:`fake_kube.store.Store`.
 
     def create(self, resource: Resource, namespace: str, item: Object, manager: str = "", **how: Any) -> Object:
-        item = network.allocate_addresses(self._kube, item, {}) if resource is resources.SERVICES else item
+        item = services.allocate_addresses(self._kube, item, {}) if resource is resources.SERVICES else item
         return self._after_change(self._store.create(resource.kind, namespace, item, manager=manager, **how), **how)
 
     def change(
@@ -248,7 +246,7 @@ class LabObjects:
     ) -> Object:
         """Replace an object, or only its status, with ``new``. A resourceVersion in ``new`` must be the current one."""
         if resource is resources.SERVICES:
-            new = network.allocate_addresses(self._kube, new, self._store.get(resource.kind, namespace, name))
+            new = services.allocate_addresses(self._kube, new, self._store.get(resource.kind, namespace, name))
         return self._after_change(
             self._store.replace(resource.kind, namespace, name, new, manager=manager, **how), **how
         )
@@ -259,7 +257,7 @@ class LabObjects:
         If ``evicts`` is set, evict the pod instead, subject to its PodDisruptionBudget.
         """
         if (resource.kind, namespace, name) in self._protected_namespaces:
-            raise answers.forbidden(resource, name, "this namespace may not be deleted")
+            raise api_errors.forbidden(resource, name, "this namespace may not be deleted")
         if resource is not resources.PODS:
             self.refresh()  # Garbage collection needs the current dependents.
         delete = self._kube.evict if evicts else partial(self._store.delete, resource.kind)

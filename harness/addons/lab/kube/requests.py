@@ -13,8 +13,7 @@ from typing import Any, NamedTuple
 import jsonpatch
 import jsonpointer
 
-from fake_kube import api_errors as answers
-from fake_kube import ownership, patches, resources, selectors
+from fake_kube import api_errors, ownership, patches, resources, selectors
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
@@ -102,7 +101,7 @@ def parse_target(path: str, served_resources: Collection[Resource] = resources.R
         and part not in resource.parts
         and part in schemas.real_discovery_entry(resource).get("parts", ())
     ):
-        raise answers.not_allowed(f"{resource.name}/{part}")
+        raise api_errors.not_allowed(f"{resource.name}/{part}")
     is_placed = resource is not None and (bool(namespace) is resource.namespaced or not (name or namespace))
     if resource is None or not is_placed or len(rest) > 3 or (part and part not in resource.parts):
         raise Refusal(404, "NotFound", "the server could not find the requested resource")
@@ -110,7 +109,7 @@ def parse_target(path: str, served_resources: Collection[Resource] = resources.R
 
 
 def _invalid_options(kind: str, *reasons: str) -> Refusal:
-    return answers.invalid(Resource("", f"{kind}Options", "meta.k8s.io"), "", *reasons)
+    return api_errors.invalid(Resource("", f"{kind}Options", "meta.k8s.io"), "", *reasons)
 
 
 def _check_options(kind: str, options: Mapping[str, Any]) -> None:
@@ -153,15 +152,19 @@ class ResponseOptions:
         """Parse the request options. Raise :class:`Refusal` for an invalid selector or parameter."""
         for name in ("gracePeriodSeconds", "limit", "timeoutSeconds"):
             if not re.fullmatch(r"-?\d*", query.get(name, "")):
-                raise answers.bad_request(f'strconv.ParseInt: parsing "{query[name]}": invalid syntax')
+                raise api_errors.bad_request(f'strconv.ParseInt: parsing "{query[name]}": invalid syntax')
         if not (version := query.get("resourceVersion") or "0").isdigit():
             why = f'resourceVersion: Invalid value: "{version}": strconv.ParseUint: parsing "{version}": invalid syntax'
-            raise Refusal(500, "", why) if "watch" in query else answers.bad_request(f"invalid resource version: {why}")
+            raise (
+                Refusal(500, "", why)
+                if "watch" in query
+                else api_errors.bad_request(f"invalid resource version: {why}")
+            )
         try:
             labels = selectors.compile_label_selector(query.get("labelSelector", ""))
             fields = selectors.compile_field_selector(query.get("fieldSelector", ""))
         except ValueError as error:
-            raise answers.bad_request(str(error)) from None
+            raise api_errors.bad_request(str(error)) from None
         return ResponseOptions(query, accept, agent, lambda item: labels(item) and fields(item))
 
     @property
@@ -259,7 +262,7 @@ class RequestHandlers:
             try:
                 version, start = map(int, base64.urlsafe_b64decode(query["continue"]).split())
             except ValueError as error:
-                raise answers.bad_request(f"invalid continue token: continue key is not valid: {error}") from None
+                raise api_errors.bad_request(f"invalid continue token: continue key is not valid: {error}") from None
         items = [
             *filter(
                 options.matches_selectors,
@@ -322,7 +325,7 @@ class RequestHandlers:
         )
         if not meta.get("resourceVersion") and (is_strict or self._objects.find_crd_version(resource) is not None):
             why = "metadata.resourceVersion: Invalid value: 0: must be specified for an update"
-            raise answers.invalid(Resource("", resource.name, resource.group), request_target.name, why)
+            raise api_errors.invalid(Resource("", resource.name, resource.group), request_target.name, why)
         return self._change(request_target, old, body, options)
 
     def patch(self, request_target: RequestTarget, kind: str, text: bytes, options: ResponseOptions) -> Object:
@@ -342,9 +345,9 @@ class RequestHandlers:
         try:
             patch = decode_body(text) if kind == APPLY else json.loads(text)
         except ValueError as error:
-            raise answers.bad_request(f"error decoding patch: {error}") from None
+            raise api_errors.bad_request(f"error decoding patch: {error}") from None
         if not isinstance(patch, list if kind == JSON_PATCH else dict):
-            raise answers.bad_request(
+            raise api_errors.bad_request(
                 f"error decoding patch: expected an {'array' if kind == JSON_PATCH else 'object'}"
             )
         if request_target.part == "scale":
@@ -354,7 +357,7 @@ class RequestHandlers:
         old = self._objects.get(request_target.resource, request_target.namespace, request_target.name)
         new = _apply_patch(request_target, kind, request_target.resource.from_storage_version(old), patch)
         if (uid := _object_metadata(request_target, new).get("uid")) not in (None, "", old["metadata"]["uid"]):
-            raise answers.invalid(
+            raise api_errors.invalid(
                 request_target.resource,
                 request_target.name,
                 f'metadata.uid: Invalid value: "{uid}": field is immutable',
@@ -364,7 +367,7 @@ class RequestHandlers:
     def _apply(self, request_target: RequestTarget, config: Object, options: ResponseOptions) -> Object:
         """Perform a server-side apply."""
         if not config.get("kind") or not config.get("apiVersion"):
-            raise answers.bad_request(
+            raise api_errors.bad_request(
                 f"invalid object type: /{config.get('apiVersion', '')}, Kind={config.get('kind', '')}"
             )
         config = {**config, "metadata": {"name": request_target.name} | _nested_object(config, "metadata")}
@@ -451,7 +454,7 @@ class RequestHandlers:
             or resource is resources.CUSTOM_RESOURCE_DEFINITIONS
         ):
             return resource.from_storage_version(items[0])
-        return done | {"details": answers.object_details(resource, request_target.name) | {"uid": meta["uid"]}}
+        return done | {"details": api_errors.object_details(resource, request_target.name) | {"uid": meta["uid"]}}
 
     def scale(
         self, request_target: RequestTarget, change: Callable[[Object], Object] | None, options: ResponseOptions
@@ -464,7 +467,7 @@ class RequestHandlers:
             patch = _nested_object(new, "spec").get("replicas", 0)
             if not isinstance(patch, int) or patch < 0:
                 why = f"spec.replicas: Invalid value: {json.dumps(patch)}: must be greater than or equal to 0"
-                raise answers.invalid(Resource("", "Scale", "autoscaling"), request_target.name, why)
+                raise api_errors.invalid(Resource("", "Scale", "autoscaling"), request_target.name, why)
             for word in reversed(paths.get("specReplicasPath", ".spec.replicas").split(".")[1:]):
                 patch = {word: patch}
             patch["metadata"] = {"resourceVersion": _nested_object(new, "metadata").get("resourceVersion")}
@@ -568,7 +571,7 @@ def _nested_object(body: Object, name: str) -> Object:
     """
     value = body.get(name) or {}
     if not isinstance(value, dict):
-        raise answers.bad_request(
+        raise api_errors.bad_request(
             f"json: cannot unmarshal {json.dumps(value)} into Go struct field {name} of type object"
         )
     return value
@@ -578,20 +581,20 @@ def _object_metadata(request_target: RequestTarget, body: Any) -> Object:
     """Return the metadata of a request body. Raise :class:`Refusal` if the body does not match the URL."""
     meta, resource = (body.get("metadata") or {}) if isinstance(body, dict) else None, request_target.resource
     if not isinstance(meta, dict):
-        raise answers.bad_request(f"the object provided is unrecognized (must be of type {resource.kind})")
+        raise api_errors.bad_request(f"the object provided is unrecognized (must be of type {resource.kind})")
     kind, api = body.get("kind") or resource.kind, body.get("apiVersion") or resource.api_version
     if (kind, api) != (resource.kind, resource.api_version):
-        raise answers.bad_request(f'{kind} in version "{api}" cannot be handled as a {resource.kind}')
+        raise api_errors.bad_request(f'{kind} in version "{api}" cannot be handled as a {resource.kind}')
     if resource.namespaced and meta.get("namespace") not in (None, "", request_target.namespace):
-        raise answers.bad_request(
+        raise api_errors.bad_request(
             "the namespace of the provided object does not match the namespace sent on the request"
         )
     if request_target.name and not meta.get("name"):
-        raise answers.bad_request(
+        raise api_errors.bad_request(
             f"the name of the object ({request_target.name} based on URL) was undeterminable: name must be provided"
         )
     if request_target.name and meta["name"] != request_target.name:
-        raise answers.bad_request(
+        raise api_errors.bad_request(
             f"the name of the object ({meta['name']}) does not match the name on the URL ({request_target.name})"
         )
     return meta
@@ -603,7 +606,7 @@ def _check_preconditions(resource: Resource, item: Object, expected: Object) -> 
     for key, name in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
         if expected.get(key) not in (None, "", meta[key]):
             why = f"the {name} in the precondition ({expected[key]}) does not match the {name} in record ({meta[key]})"
-            raise answers.conflict(resource, meta["name"], why)
+            raise api_errors.conflict(resource, meta["name"], why)
 
 
 def _apply_patch(request_target: RequestTarget, kind: str, old: Object, patch: Any) -> Object:
@@ -615,9 +618,9 @@ def _apply_patch(request_target: RequestTarget, kind: str, old: Object, patch: A
             else patches.PATCH_FUNCTIONS.get(kind, patches.apply_strategic_merge_patch)(old, patch)
         )
     except patches.BadPatch as error:
-        raise answers.patch_not_applicable(request_target.resource, request_target.name, error) from None
+        raise api_errors.patch_not_applicable(request_target.resource, request_target.name, error) from None
     if not isinstance(new, dict) or not isinstance(new.get("metadata"), dict):
-        raise answers.invalid(request_target.resource, request_target.name, "metadata: Required value")
+        raise api_errors.invalid(request_target.resource, request_target.name, "metadata: Required value")
     return new
 
 

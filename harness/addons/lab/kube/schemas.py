@@ -21,12 +21,11 @@ from functools import cache
 from importlib.resources import files
 from typing import Any
 
-from fake_kube import api_errors as answers
-from fake_kube import patches, resources
+from fake_kube import api_errors, patches, resources
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
 from fake_kube.store import FINALIZERS_BY_DELETION_POLICY
-from harness.addons.lab.kube import validation as rules
+from harness.addons.lab.kube import validation
 
 Release = tuple[int, int]
 
@@ -149,21 +148,21 @@ def validate_object(
         f"strict decoding error: {', '.join(warnings)}" if warnings and unknown is None else "",
     )
     if why and patched:
-        raise answers.invalid(Resource("", ""), "", f"patch: Invalid value: {why}")
+        raise api_errors.invalid(Resource("", ""), "", f"patch: Invalid value: {why}")
     if why:
         handled = f'{resource.kind} in version "{resource.version}" cannot be handled as a {resource.kind}'
-        raise answers.bad_request(f"{handled}: {why}")
+        raise api_errors.bad_request(f"{handled}: {why}")
     meta = new.get("metadata", {})
     name = meta.get("name", "")
     form = "segment" if resource.group.startswith("rbac.") else _NAME_FORMATS_BY_KIND.get(resource.kind, "subdomain")
-    if old is None and name and (why := rules.check_format(form, name)):
+    if old is None and name and (why := validation.check_format(form, name)):
         validator.invalid_values.insert(0, f"metadata.name: {why}")
     for number, entry in enumerate(meta.get("finalizers", ()) if version is None else ()):
         if "/" not in entry and entry not in ("kubernetes", *FINALIZERS_BY_DELETION_POLICY.values()):
             why = "name is neither a standard finalizer name nor is it fully qualified"
             validator.invalid_values.append(f'metadata.finalizers[{number}]: Invalid value: "{entry}": {why}')
     if validator.invalid_values:
-        raise answers.invalid(resource, name, *validator.invalid_values)
+        raise api_errors.invalid(resource, name, *validator.invalid_values)
     if unknown is not None:
         for entry in warnings:
             unknown(entry)
@@ -209,7 +208,7 @@ class _Validator:
             if pattern and not re.fullmatch(pattern, value):
                 self.decode_errors.append(f"{at}: {why}")
             try:
-                value = rules.canonical_quantity(value) if schema.get("name") == "api.resource.Quantity" else value
+                value = validation.canonical_quantity(value) if schema.get("name") == "api.resource.Quantity" else value
             except ValueError as error:
                 self.decode_errors.append(str(error))
         if not is_go or not at.startswith("status"):  # Most status fields of built-in types are not validated.
@@ -260,33 +259,34 @@ class _Validator:
                     self.invalid_values.append(f"{prefix}{key}: Required value")
             elif field_schema.get("fixed") and key in old and result.get(key) != old[key]:
                 self.invalid_values.append(
-                    f"{prefix}{key}: Invalid value: {rules.format_value(result.get(key))}: field is immutable"
+                    f"{prefix}{key}: Invalid value: {validation.format_value(result.get(key))}: field is immutable"
                 )
         self.is_custom = was_custom
         if (
-            schema.get("name") in rules.VALIDATORS_BY_TYPE
+            schema.get("name") in validation.VALIDATORS_BY_TYPE
             and not self.decode_errors
             and len(self.invalid_values) == error_count
         ):
-            self.invalid_values += [prefix + why for why in rules.VALIDATORS_BY_TYPE[schema["name"]](result, old)]
+            self.invalid_values += [prefix + why for why in validation.VALIDATORS_BY_TYPE[schema["name"]](result, old)]
         return result
 
     def _value_errors(self, schema: Object, value: Any, at: str) -> Iterator[str]:
         """Yield the validation errors for a value that has the correct type."""
         if "enum" in schema and value not in schema["enum"]:
             supported = ", ".join(map(json.dumps, schema["enum"]))
-            yield f"Unsupported value: {rules.format_value(value)}: supported values: {supported}"
+            yield f"Unsupported value: {validation.format_value(value)}: supported values: {supported}"
         for keyword in _LIMIT_CHECKS.keys() & schema.keys():
             kind, check, requirement = _LIMIT_CHECKS[keyword]
             # Skip a pattern that Python cannot compile, because Go supports more character classes.
             with suppress(re.error):
                 if isinstance(value, kind) and not check(value, schema[keyword]):
                     subject = f"{at} in body should" if self.is_custom else "must"
-                    yield f"Invalid value: {rules.format_value(value)}: {subject} {requirement.format(schema[keyword])}"
+                    shown = validation.format_value(value)
+                    yield f"Invalid value: {shown}: {subject} {requirement.format(schema[keyword])}"
         texts = [(schema["text"], value)] if "text" in schema and value != "" else []
         if "keys" in schema:
             texts += [(schema["keys"], key) for key in value]
             texts += [
                 (schema["values"], entry) for entry in value.values() if "values" in schema and isinstance(entry, str)
             ]
-        yield from filter(None, (rules.check_format(form, text) for form, text in texts))
+        yield from filter(None, (validation.check_format(form, text) for form, text in texts))

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from ipaddress import ip_network
 
-from fake_kube import api_errors as answers
-from fake_kube import resources, selectors
+from fake_kube import api_errors, resources, selectors
 from fake_kube.cluster import Cluster
 from fake_kube.objects import Object, Phase, uid
 from harness.cluster import CENTRAL
@@ -64,7 +63,7 @@ def allocate_addresses(kube: Cluster, item: Object, old: Object) -> Object:
         why = why if address.startswith("10.96.") else "the provided network does not match the current range"
         if why:
             message = f'spec.clusterIPs: Invalid value: ["{address}"]: failed to allocate IP {address}: {why}'
-            raise answers.invalid(resources.SERVICES, item["metadata"].get("name", ""), message)
+            raise api_errors.invalid(resources.SERVICES, item["metadata"].get("name", ""), message)
     spec = _default_spec(kube) | spec | {"clusterIP": address, "clusterIPs": [address]}
     if spec["type"] in ("NodePort", "LoadBalancer"):
         used = {port.get("nodePort") for other in (spec, *others) for port in other.get("ports", ())}

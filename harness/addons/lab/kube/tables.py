@@ -14,8 +14,7 @@ from typing import Any, NamedTuple
 from fake_kube import selectors
 from fake_kube.objects import Object
 from harness.addons.lab.kube import jsonpath
-from harness.cluster.kube_objects import parse_timestamp
-from harness.cluster.kube_objects import pod_status_reason as pod_reason
+from harness.cluster.kube_objects import parse_timestamp, pod_status_reason
 
 EMPTY_CELL = "<none>"
 ROLE_LABEL_PREFIX = "node-role.kubernetes.io/"
@@ -148,7 +147,7 @@ COLUMNS_BY_KIND: Mapping[str, Sequence[Column]] = {
         Column(
             "Status",
             lambda item, _: (
-                "Terminating" if item["metadata"].get("deletionTimestamp") else pod_reason(item) or "Running"
+                "Terminating" if item["metadata"].get("deletionTimestamp") else pod_status_reason(item) or "Running"
             ),
         ),
         Column("Restarts", _restarts_cell),

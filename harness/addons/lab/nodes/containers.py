@@ -5,7 +5,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Callable, Mapping
 
-from fake_kube import api_errors as answers
+from fake_kube import api_errors
 from fake_kube.objects import Object, uid
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.nodes._helm import HelmRelease
@@ -68,7 +68,7 @@ class Containers:
         name, spec = pod["metadata"]["name"], pod["spec"]
         selected = next((candidate for candidate in spec["containers"] if container in ("", candidate["name"])), None)
         if selected is None:
-            raise answers.bad_request(f"container {container} is not valid for pod {name}")
+            raise api_errors.bad_request(f"container {container} is not valid for pod {name}")
         state: Object = next(
             (s for s in pod["status"].get("containerStatuses") or [] if s["name"] == selected["name"]), {}
         )

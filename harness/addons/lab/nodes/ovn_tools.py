@@ -14,8 +14,7 @@ from fake_kube._ovn_remote import read_ovn_remote
 from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_raft import Disk, Network, Process, StartRefused
-from fake_raft.disk import Header as FileHeader
-from fake_raft.disk import NoteRecord
+from fake_raft.disk import Header, NoteRecord
 from fake_raft.profile import Profile
 from fake_raft.startup import replay
 from fake_raft.state import State
@@ -264,7 +263,7 @@ class OvnTools:
             await self._sleep(min(seconds, timeout))
             if seconds > timeout:
                 return TIMEOUT_EXIT_CODE
-        call.streams.out(to_standalone(Disk(FileHeader(database.schema, "", "", None, data=apply_restores(rows)))))
+        call.streams.out(to_standalone(Disk(Header(database.schema, "", "", None, data=apply_restores(rows)))))
         return 0
 
     # -- ovn-appctl -----------------------------------------------------------------------------------------------

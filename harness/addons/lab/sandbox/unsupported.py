@@ -9,8 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from fake_kube.resources import Resource
-from harness.addons.cmdline import bash_grammar as grammar
-from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.cmdline import bash_grammar, kubectl_options
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.bubblewrap import WRAPPER_PROGRAMS
 
@@ -72,11 +71,15 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
 
     ``resources`` are the resource types that the lab serves.
     """
-    verb, operand, *_ = [*(part for part in kubectl.parse_kubectl_arguments(argv) if isinstance(part, str)), "", ""]
+    verb, operand, *_ = [
+        *(part for part in kubectl_options.parse_kubectl_arguments(argv) if isinstance(part, str)),
+        "",
+        "",
+    ]
     is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(argv)) is not None
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS) and not is_idle:
         return f"kubectl {shlex.join(argv)}: not supported by the lab"
-    if any(_is_remote_manifest(part) for part in kubectl.parse_kubectl_arguments(argv)):
+    if any(_is_remote_manifest(part) for part in kubectl_options.parse_kubectl_arguments(argv)):
         return f"kubectl {shlex.join(argv)}: the lab cannot download manifests"
     names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in resources))
     kinds = operand.partition("/")[0].split(",") if verb in _VERB_WITH_KIND_PATTERN and "=" not in operand else []
@@ -86,7 +89,7 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     )
 
 
-def _is_remote_manifest(argument: str | kubectl.Option) -> bool:
+def _is_remote_manifest(argument: str | kubectl_options.Option) -> bool:
     if isinstance(argument, str) or argument.name not in ("filename", "kustomize"):
         return False
     return "://" in argument.value or argument.value.startswith(("github.com/", "git@"))
@@ -98,7 +101,7 @@ def assess_unsupported(request: RecordedRequest, script: Sequence[str], *, shell
     ``shell`` indicates that ``script`` is a shell script.
     """
     line = next(iter(request.lines), 0)
-    nodes, commands = [grammar.parse("\n".join(script)).root_node] if shell else [], []
+    nodes, commands = [bash_grammar.parse("\n".join(script)).root_node] if shell else [], []
     while nodes:
         node = nodes.pop()
         if node.start_point.row < line <= node.end_point.row + 1:
@@ -121,7 +124,7 @@ def _is_result_used(node: Node) -> bool:
     parent, after = node.parent, node.next_named_sibling
     while after is not None and after.type == "comment":
         after = after.next_named_sibling
-    following = grammar.node_source(after) if after is not None else ""
+    following = bash_grammar.node_source(after) if after is not None else ""
     if parent is None or re.search(r"\$\{?(\?|PIPESTATUS)", following.partition("\n")[0]):
         return parent is not None
     match parent.type:
@@ -133,7 +136,9 @@ def _is_result_used(node: Node) -> bool:
             targets = (
                 redirect.child_by_field_name("destination") for redirect in parent.children_by_field_name("redirect")
             )
-            is_kept = any(target and grammar.node_source(target) not in ("/dev/null", "1", "2") for target in targets)
+            is_kept = any(
+                target and bash_grammar.node_source(target) not in ("/dev/null", "1", "2") for target in targets
+            )
             return is_kept or _is_result_used(parent)
         case "if_statement" | "while_statement" | "for_statement" | "case_statement":
             return node in parent.children_by_field_name("condition") or _is_result_used(parent)

@@ -22,8 +22,7 @@ from typing import Any, TypeVar
 import trustme
 from aiohttp import web
 
-from fake_kube import api_errors as answers
-from fake_kube import resources
+from fake_kube import api_errors, resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from harness.addons.cmdline._helm.charts import Assumption
@@ -362,7 +361,7 @@ class ApiServer(ChangeLog):
                 self._record_unsupported(request)
             return web.json_response(refusal.status, status=refusal.code)
         except OvnswapError as error:
-            return web.json_response(answers.bad_request(str(error)).status, status=400)
+            return web.json_response(api_errors.bad_request(str(error)).status, status=400)
 
     def _notify_change(self, request: web.Request) -> None:
         """Call ``after_change`` if the request was a change, at most once per request."""
@@ -402,7 +401,7 @@ class ApiServer(ChangeLog):
         agent = request.headers.get("User-Agent", "").partition("/")[0]
         options = ResponseOptions.parse({**request.query, **({"watch": "1"} if watches else {})}, accept, agent)
         if unknown := self._requests.unknown_field(request_target.resource, request.query):
-            raise answers.bad_request(f"field label not supported: {unknown}")
+            raise api_errors.bad_request(f"field label not supported: {unknown}")
         options = replace(
             options,
             admit=partial(
@@ -471,7 +470,7 @@ class ApiServer(ChangeLog):
                 and not request_target.part
                 and verb in schemas.real_discovery_entry(resource).get("verbs", ())
             ):
-                raise answers.not_allowed(f"to {verb} {resource.name}")
+                raise api_errors.not_allowed(f"to {verb} {resource.name}")
             raise Refusal(405, "MethodNotAllowed", "the server does not allow this method on the requested resource")
         self._record(request, f"{method} {request.path}")
         code, result = await self._handle_write(request, request_target, options)
@@ -501,7 +500,7 @@ class ApiServer(ChangeLog):
             return 200 + creates, self._requests.patch(request_target, request.content_type, text, options)
         body = await _decode_request_body(request)
         if not isinstance(body, dict):
-            raise answers.bad_request(
+            raise api_errors.bad_request(
                 f"the object provided is unrecognized (must be of type {request_target.resource.kind})"
             )
         if request_target.part == "eviction":
@@ -556,10 +555,10 @@ class ApiServer(ChangeLog):
         except NotRunning as problem:
             raise Refusal(500, "InternalError", str(problem)) from None
         if not argv:
-            raise answers.bad_request("you must specify at least one command for the container")
+            raise api_errors.bad_request("you must specify at least one command for the container")
         protocol = request.headers.get("Upgrade", "").lower()
         if protocol not in ("websocket", "spdy/3.1"):
-            raise answers.bad_request("Upgrade request required")
+            raise api_errors.bad_request("Upgrade request required")
         self._record(request, f"exec in {request_target.name}: {' '.join(argv)}")
         socket: web.WebSocketResponse | SpdySocket
         if protocol == "websocket":
@@ -599,7 +598,7 @@ class ApiServer(ChangeLog):
         tail = request.query.get("tailLines", "")
         if options.is_true("previous"):
             if (log := self.cluster.machines.previous_log(request_target.name)) is None:
-                raise answers.bad_request(f'previous terminated container in pod "{request_target.name}" not found')
+                raise api_errors.bad_request(f'previous terminated container in pod "{request_target.name}" not found')
             first = max(0, len(log) - int(tail)) if tail.isdigit() else 0
             return web.Response(text="".join(f"{line}\n" for line in log[first:]))
         response = web.StreamResponse(headers={"Content-Type": "text/plain"})
@@ -643,7 +642,7 @@ async def _decode_request_body(request: web.Request) -> Any:
     try:
         return {} if text in (b"", b"null") else decode_body(text)
     except ValueError as error:
-        raise answers.bad_request(f"invalid request body: {error}") from None
+        raise api_errors.bad_request(f"invalid request body: {error}") from None
 
 
 def _request_attributes(

@@ -12,8 +12,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import NamedTuple
 
-from fake_kube import api_errors as answers
-from fake_kube import selectors
+from fake_kube import api_errors, selectors
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
 from fake_kube.resources import Resource
@@ -68,7 +67,7 @@ class RequestAttributes(NamedTuple):
     def forbidden_error(self, reason: str) -> Refusal:
         if self.resource.startswith("/"):
             return Refusal(403, "Forbidden", f"forbidden: {reason}")
-        return answers.forbidden(Resource(self.resource.partition("/")[0], "", self.group), self.name, reason)
+        return api_errors.forbidden(Resource(self.resource.partition("/")[0], "", self.group), self.name, reason)
 
     def __str__(self) -> str:
         if self.resource.startswith("/"):
@@ -215,7 +214,7 @@ class AccessControl:
             subject = f'user "{user.name}" (groups={json.dumps(user.groups, separators=(" ", ""))})'
             lines = "".join(f"\n{{{target}, Verbs:[{' '.join(verbs)}]}}" for target, verbs in missing.items())
             why = f"{subject} is attempting to grant RBAC permissions not currently held:{lines}"
-            raise answers.forbidden(resource, name, why)
+            raise api_errors.forbidden(resource, name, why)
 
     # -- reviews ----------------------------------------------------------------------------------------------------
 
@@ -225,7 +224,7 @@ class AccessControl:
             return {"userInfo": user.info}
         if resource.kind == "TokenReview":
             if not spec.get("token"):
-                raise answers.bad_request("token is required for TokenReview in authentication")
+                raise api_errors.bad_request("token is required for TokenReview in authentication")
             holder = self._find_token_user(spec["token"])
             return (
                 {"authenticated": True, "user": holder.info}
@@ -240,7 +239,7 @@ class AccessControl:
         resource_attributes, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
         if (resource_attributes is None) is (path is None):
             why = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
-            raise answers.invalid(resource, "", f"spec.resourceAttributes: Invalid value: null: {why}")
+            raise api_errors.invalid(resource, "", f"spec.resourceAttributes: Invalid value: null: {why}")
         if resource.kind != "SelfSubjectAccessReview":
             user = User(spec.get("user", ""), tuple(spec.get("groups") or ()))
         attributes = resource_attributes or path or {}

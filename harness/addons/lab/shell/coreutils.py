@@ -369,10 +369,10 @@ async def jq(call: ProgramCall) -> int:
         or len(re.findall(r"[+,;]|\\\(| as |join|tostring", code)) > 6
     ):
         raise Unknown(f"jq {text[:80]}: not supported by the lab")
-    import jq as library
+    import jq as jq_library
 
     try:
-        values = library.compile(text, args=variables).input_text((await _read_input(call, paths)).decode()).all()
+        values = jq_library.compile(text, args=variables).input_text((await _read_input(call, paths)).decode()).all()
     except ValueError as error:
         return call.fail(f"error: {error}", 5)
     style: dict[str, Any] = {"separators": (",", ":")} if "c" in options else {"indent": 2}

@@ -15,7 +15,7 @@ from typing import Protocol
 
 from tree_sitter import Node
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.lab.shell._arithmetic import evaluate_integer
 from harness.addons.lab.shell.expressions import Unknown, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import ProcessFiles
@@ -122,7 +122,7 @@ class WordExpander:
         return remove_quote_marks(await self.expand_marked(node, quoted=True)) if node is not None else ""
 
     async def expand_marked(self, node: Node, *, quoted: bool = False, splits: bool = True) -> str:
-        text, kind = grammar.node_source(node), node.type
+        text, kind = bash_grammar.node_source(node), node.type
         if kind in ("raw_string", "ansi_c_string"):
             return _QUOTES + _mark_quoted(text[1:-1] if kind == "raw_string" else unescape(text[2:-1]))
         if kind == "simple_expansion" and _NUMBERED_PREFIX.match(text):  # $1_db means $1 followed by _db.
@@ -157,7 +157,7 @@ class WordExpander:
         for text, child in _split_parts(node):
             result += text + (await self.expand_marked(child, quoted=is_quoted, splits=splits) if child else "")
             self._shell.check_size_limits(0, len(result))
-        return result or _QUOTES * ("@" not in grammar.node_source(node))
+        return result or _QUOTES * ("@" not in bash_grammar.node_source(node))
 
     async def expand_text(self, text: str, *, splits: bool = False, is_in_string: bool = False) -> str:
         """Apply :meth:`expand_marked` to text without a syntax node, such as the word in ``${x:-word}``.
@@ -272,7 +272,7 @@ class WordExpander:
         return [match[1] if (match := re.fullmatch(capture, value, re.DOTALL)) else value for value in values]
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _group_words(nodes: tuple[Node, ...]) -> tuple[tuple[Node, ...], ...]:
     """Group the nodes that form one word. The grammar starts a new word at a backtick."""
     words: list[tuple[Node, ...]] = []
@@ -282,22 +282,22 @@ def _group_words(nodes: tuple[Node, ...]) -> tuple[tuple[Node, ...], ...]:
     return tuple(words)
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _read_plain_word(node: Node) -> str | None:
     """Return the value of a word that no expansion changes, or None if it may need one."""
-    match = _PLAIN_WORD.fullmatch(grammar.node_source(node))
+    match = _PLAIN_WORD.fullmatch(bash_grammar.node_source(node))
     return None if match is None else "".join(match.groups(""))
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _split_parts(node: Node) -> tuple[tuple[str, Node | None], ...]:
     """Return each literal text in ``node``, with its quote marks, and the expansion that follows it, if any."""
     escapable, data = _ESCAPABLE_CHARACTERS.get(node.type), node.text or b""
     offset, end = (data.index(b'"') + 1, len(data) - 1) if node.type == "string" else (0, len(data))
     parts: list[tuple[str, Node | None]] = []
     for child in [*(part for part in node.named_children if not part.type.endswith("_content")), None]:
-        text = grammar.decode_source(data[offset : child.start_byte - node.start_byte if child else end])
-        text += grammar.leading_whitespace(child) if child else ""
+        text = bash_grammar.decode_source(data[offset : child.start_byte - node.start_byte if child else end])
+        text += bash_grammar.leading_whitespace(child) if child else ""
         parts += _split_heredoc_text(text) if node.type == "heredoc_body" else [(text, None)]
         parts[-1] = parts[-1][0], child
         offset = child.end_byte - node.start_byte if child else offset
@@ -308,7 +308,7 @@ def _split_parts(node: Node) -> tuple[tuple[str, Node | None], ...]:
 
 
 def _parse_word(text: str) -> Node:
-    root = grammar.parse(f": {text}").root_node
+    root = bash_grammar.parse(f": {text}").root_node
     if root.has_error:
         raise Unknown(f"{text[:80]}: not supported by the built-in shell")
     return root.children[0].children[1]

@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from fake_raft import Disk, Process
-from fake_raft.disk import EntryRecord, Record
-from fake_raft.disk import Header as FileHeader
+from fake_raft.disk import EntryRecord, Header, Record
 from fake_raft.file import FileError, read, write
 from fake_raft.file_data import Json, Schema, compact_json, parse_marker, parse_snapshot_markers
 from fake_raft.file_loading import LoadResult, load
@@ -231,7 +230,7 @@ def parse_standalone(content: FileContent) -> Disk | None:
     disk = _read_standalone(content)
     if disk is None or _split_records(content)[1] or (result := _load_standalone(disk)).error:
         return None
-    return Disk(FileHeader(disk.header.name, "", "", None, data=result.commands))
+    return Disk(Header(disk.header.name, "", "", None, data=result.commands))
 
 
 def is_loaded_completely(content: FileContent) -> bool:
@@ -269,7 +268,7 @@ def _read_standalone(content: FileContent) -> Disk | None:
     entries: list[Record] = [
         EntryRecord(index, Entry(0, parse_marker(text) or Json(text))) for index, text in enumerate(transactions, 1)
     ]
-    return Disk(FileHeader(records[0]["name"], "", "", None, data=(Json(first),) if rows is None else rows), entries)
+    return Disk(Header(records[0]["name"], "", "", None, data=(Json(first),) if rows is None else rows), entries)
 
 
 class Mount(NamedTuple):

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from tree_sitter import Node
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.lab.shell.expansion import Unset, WordExpander, glob_to_regex, remove_quote_marks
 from harness.addons.lab.shell.expressions import MAX_VALUE_LENGTH
 from harness.addons.lab.shell.expressions import Unknown as Unknown  # noqa: PLC0414
@@ -178,37 +178,37 @@ class ShellHooks:
 def _child_by_field(node: Node, name: str) -> Node:
     child = node.child_by_field_name(name)
     if child is None:
-        raise Unknown(f"{grammar.node_source(node)[:80]}: syntax error")
+        raise Unknown(f"{bash_grammar.node_source(node)[:80]}: syntax error")
     return child
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _child_nodes(node: Node) -> tuple[Node, ...]:
     return tuple(child for child in node.named_children if child.type != "comment")
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _redirect_nodes(node: Node) -> tuple[Node, ...]:
     return tuple(child for child in node.children if child.type.endswith("_redirect"))
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _split_command(node: Node) -> tuple[tuple[Node, ...], tuple[Node, ...]]:
     """Return the words and the variable assignments of a command."""
     source = node.text or b""
     for left, right in pairwise(node.children):
         # The grammar silently drops some words, such as the dash in `- {1..3}`.
         if source[left.end_byte - node.start_byte : right.start_byte - node.start_byte].replace(b"\\\n", b"").strip():
-            raise Unknown(f"{grammar.node_source(node)[:80]}: not supported by the built-in shell")
+            raise Unknown(f"{bash_grammar.node_source(node)[:80]}: not supported by the built-in shell")
     words = (_child_by_field(node, "name"), *node.children_by_field_name("argument"))
     return words, tuple(child for child in node.named_children if child.type == "variable_assignment")
 
 
-@lru_cache(maxsize=grammar.NODE_CACHE_SIZE)
+@lru_cache(maxsize=bash_grammar.NODE_CACHE_SIZE)
 def _find_handler(node: Node) -> str:
     """Return the name of the method that runs the statement ``node``. Raise :class:`Unknown` if there is none."""
-    text, name = grammar.node_source(node), f"_{_HANDLER_ALIASES.get(node.type, node.type)}"
-    if grammar.has_syntax_error(node):
+    text, name = bash_grammar.node_source(node), f"_{_HANDLER_ALIASES.get(node.type, node.type)}"
+    if bash_grammar.has_syntax_error(node):
         raise Unknown(f"{text[:80]}: syntax error")
     if not hasattr(Shell, name) or (node.next_sibling and node.next_sibling.type == "&"):
         raise Unknown(f"{text[:80]}: not supported by the built-in shell")
@@ -231,7 +231,7 @@ def _join_adjacent(nodes: Iterable[Node]) -> list[str]:
     texts, end = list[str](), -1
     for node in nodes:
         is_word = node.is_named or node.type not in _METACHARACTER_TOKENS
-        texts.append((texts.pop() if is_word and node.start_byte == end else "") + grammar.node_source(node))
+        texts.append((texts.pop() if is_word and node.start_byte == end else "") + bash_grammar.node_source(node))
         end = node.end_byte if is_word else -1
     return texts
 
@@ -308,7 +308,7 @@ class Shell:
         """Run ``text`` in this shell, as ``source`` and ``eval`` do."""
         if not isinstance(streams.read, Input):
             streams = replace(streams, read=Input(read_more=streams.read))
-        root = grammar.parse(text).root_node
+        root = bash_grammar.parse(text).root_node
         with self._override_attributes(_origin=origin):
             return await self._run_statements([root] if root.type == "ERROR" else root.children, streams)
 
@@ -402,7 +402,9 @@ class Shell:
 
     async def _substitute_command(self, streams: Streams, node: Node) -> str:
         """Return the output of ``$(...)``. For ``<(...)``, return the path of a file that contains the output."""
-        if re.match(r"`[^`]*`\s*`", text := grammar.node_source(node)):  # The grammar merges `a` `b` into one command.
+        if re.match(
+            r"`[^`]*`\s*`", text := bash_grammar.node_source(node)
+        ):  # The grammar merges `a` `b` into one command.
             raise Unknown(f"{text[:80]}: not supported by the built-in shell")
         inner, output = self.create_subshell(), bytearray()
         inner.options, inner.captured, inner.traps = self.options - {"e"}, True, self._list_inherited_traps()
@@ -410,7 +412,7 @@ class Shell:
         if node.children[0].type == ">(":
             return "/dev/stdout"
         if source := node.child_by_field_name("redirect"):  # $(<file)
-            work = inner.include(f"cat {grammar.node_source(source)}", streams)
+            work = inner.include(f"cat {bash_grammar.node_source(source)}", streams)
         else:
             work = inner._run_statements(node.children, streams)
         code = await inner.run_to_exit(work, streams)
@@ -443,7 +445,7 @@ class Shell:
         The grammar attaches the redirects of the last command in a list or pipeline to the whole statement, so they are
         passed down in ``redirects``.
         """
-        (file, first), kind, text = self._origin, node.type, grammar.node_source(node)
+        (file, first), kind, text = self._origin, node.type, bash_grammar.node_source(node)
         if kind != "function_definition":
             redirects = (*_redirect_nodes(node), *redirects)
         if kind == "redirected_statement" and (body := node.child_by_field_name("body")) is not None:
@@ -456,7 +458,7 @@ class Shell:
             if kind in ("list", "pipeline", "negated_command"):
                 self.last_exit_code = await method(node, streams, redirects)
             elif text == "exec":  # Ignore ``exec >>log``, because the redirected output is never read.
-                if any(re.match(r"\d*<(?!>)", grammar.node_source(redirect)) for redirect in redirects):
+                if any(re.match(r"\d*<(?!>)", bash_grammar.node_source(redirect)) for redirect in redirects):
                     raise Unknown("exec with input redirection: not supported by the built-in shell")
                 self.last_exit_code = 0
             elif redirects and kind == "command":
@@ -498,12 +500,12 @@ class Shell:
         return 0
 
     async def _compound_statement(self, node: Node, streams: Streams) -> int:
-        if (text := grammar.node_source(node)).startswith("(("):
+        if (text := bash_grammar.node_source(node)).startswith("(("):
             return int(not await self._create_expander(streams).evaluate_arithmetic(text[2:-2]))
         return await self._run_statements(node.children, streams)
 
     async def _subshell(self, node: Node, streams: Streams) -> int:
-        text = grammar.node_source(node)
+        text = bash_grammar.node_source(node)
         if text.startswith("((") and text.endswith("))"):  # The grammar reads some arithmetic as nested subshells.
             return await self._compound_statement(node, streams)
         inner = self.create_subshell()
@@ -515,7 +517,7 @@ class Shell:
             return int(not await self._statement(node.named_children[0], streams, redirects))
 
     async def _function_definition(self, node: Node, _streams: Streams) -> int:
-        self.functions[grammar.node_source(_child_by_field(node, "name"))] = Frame(*self._origin, node)
+        self.functions[bash_grammar.node_source(_child_by_field(node, "name"))] = Frame(*self._origin, node)
         return 0
 
     async def _list(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
@@ -528,7 +530,7 @@ class Shell:
     async def _pipeline(self, node: Node, streams: Streams, redirects: Sequence[Node]) -> int:
         """Run a pipeline. The grammar attaches ``!`` to the first command, but it must negate the whole pipeline."""
         parts, read, codes, watcher = _child_nodes(node), streams.read, list[int](), self.watcher
-        negated = grammar.node_source(node).startswith("!")
+        negated = bash_grammar.node_source(node).startswith("!")
         watcher.paused = 0
         for part in parts:
             output, inner, is_last = bytearray(), self.create_subshell(), part == parts[-1]
@@ -573,31 +575,31 @@ class Shell:
                     self.files.write(path, bytes(content))
         except NoFile as problem:
             if isinstance(problem, NotSimulated) or re.search(
-                r"> *['\"]?/(proc|sys|dev|etc)/", grammar.node_source(redirect)
+                r"> *['\"]?/(proc|sys|dev|etc)/", bash_grammar.node_source(redirect)
             ):
                 self.record_unsupported(
-                    f"writing {grammar.node_source(redirect).lstrip('&> ')}: not supported by the lab"
+                    f"writing {bash_grammar.node_source(redirect).lstrip('&> ')}: not supported by the lab"
                 )
-            where = f"line {self.frames[0].line or 1}: {grammar.node_source(redirect).lstrip('<&> ')}"
+            where = f"line {self.frames[0].line or 1}: {bash_grammar.node_source(redirect).lstrip('<&> ')}"
             streams.err(f"{self.name}: {where}: {problem}\n".encode())
             return 1
 
     async def _redirect(self, node: Node, streams: Streams, buffers: dict[str, bytearray]) -> Streams:
         expander, parts = self._create_expander(streams), {child.type: child for child in node.named_children}
         targets = node.children_by_field_name("destination")
-        if re.search(r"\$\{\w+:?=", grammar.node_source(node)):  # Bash keeps the value only for a builtin.
+        if re.search(r"\$\{\w+:?=", bash_grammar.node_source(node)):  # Bash keeps the value only for a builtin.
             raise Unknown("${NAME:=value} in a redirection: not supported by the built-in shell")
         if node.type == "herestring_redirect":
             return replace(streams, read=Input(f"{await expander.text(node.named_children[-1])}\n".encode()))
         if len(targets) > 1 or (node.type == "heredoc_redirect" and not all(map(_HEREDOC_PART.search, parts))):
-            raise Unknown(f"{grammar.node_source(node)[:80]}: not supported by the built-in shell")
+            raise Unknown(f"{bash_grammar.node_source(node)[:80]}: not supported by the built-in shell")
         operator = next(child.type for child in node.children if not child.is_named)
         if node.type == "heredoc_redirect":
-            body, is_plain = parts.get("heredoc_body"), grammar.node_source(parts["heredoc_start"])[0] in "'\"\\"
-            text = grammar.node_source(body) if body and is_plain else await expander.text(body)
+            body, is_plain = parts.get("heredoc_body"), bash_grammar.node_source(parts["heredoc_start"])[0] in "'\"\\"
+            text = bash_grammar.node_source(body) if body and is_plain else await expander.text(body)
             return replace(streams, read=Input((re.sub(r"(?m)^\t+", "", text) if operator == "<<-" else text).encode()))
         target = await expander.text(targets[0]) if targets else "/dev/null"
-        number = grammar.node_source(parts["file_descriptor"]) if "file_descriptor" in parts else "1"
+        number = bash_grammar.node_source(parts["file_descriptor"]) if "file_descriptor" in parts else "1"
         if operator == "<":
             return replace(streams, read=Input(b"" if target == "/dev/null" else as_bytes(self.files.read(target))))
         if operator == ">&" or target in ("/dev/stderr", "/dev/stdout", "/dev/tty"):
@@ -636,7 +638,7 @@ class Shell:
     async def _while_statement(self, node: Node, streams: Streams) -> int:
         """Run a ``while``, ``until`` or ``for`` loop."""
         expander, code, kind = self._create_expander(streams), 0, node.children[0].type
-        counted = re.match(r"for *\(\((.*?);(.*?);(.*?)\)\)", grammar.node_source(node), re.DOTALL)
+        counted = re.match(r"for *\(\((.*?);(.*?);(.*?)\)\)", bash_grammar.node_source(node), re.DOTALL)
         value_nodes, has_list = node.children_by_field_name("value"), any(child.type == "in" for child in node.children)
         values = await expander.expand_fields(value_nodes) if has_list else [*self.parameters]
         if kind == "select" or not _child_nodes(_child_by_field(node, "body")):
@@ -652,7 +654,7 @@ class Shell:
                             node.children_by_field_name("condition"), streams
                         )
                     elif should_continue := iteration < len(values):
-                        self.variables[grammar.node_source(_child_by_field(node, "variable"))] = values[iteration]
+                        self.variables[bash_grammar.node_source(_child_by_field(node, "variable"))] = values[iteration]
                     if should_continue is (kind == "until"):
                         return code
                     code = await self._run_statements(_child_by_field(node, "body").children, streams)
@@ -680,7 +682,7 @@ class Shell:
         return 0
 
     async def _variable_assignment(self, node: Node, streams: Streams) -> int:
-        name, _, index = grammar.node_source(_child_by_field(node, "name")).removesuffix("]").partition("[")
+        name, _, index = bash_grammar.node_source(_child_by_field(node, "name")).removesuffix("]").partition("[")
         expander, value, adds = (
             self._create_expander(streams),
             node.child_by_field_name("value"),
@@ -692,9 +694,9 @@ class Shell:
             array = dict(self.values(name)) if adds else {}
             items = _child_nodes(value)
             if any(left.end_byte == right.start_byte for left, right in pairwise(items)):
-                raise Unknown(f"{grammar.node_source(node)[:80]}: not supported by the built-in shell")
+                raise Unknown(f"{bash_grammar.node_source(node)[:80]}: not supported by the built-in shell")
             for item in items:
-                if pair := re.fullmatch(r"\[(.*?)\]=(.*)", grammar.node_source(item), re.DOTALL):
+                if pair := re.fullmatch(r"\[(.*?)\]=(.*)", bash_grammar.node_source(item), re.DOTALL):
                     array[await expander.evaluate_subscript(name, pair[1])] = remove_quote_marks(
                         await expander.expand_text(pair[2])
                     )
@@ -712,19 +714,21 @@ class Shell:
             mapping[key] = mapping.get(key, "") * adds + text
             self.watcher.spend(0, len(mapping[key]))
         return (
-            self.last_exit_code if value is not None and re.search(r"\$\((?!\()|`", grammar.node_source(value)) else 0
+            self.last_exit_code
+            if value is not None and re.search(r"\$\((?!\()|`", bash_grammar.node_source(value))
+            else 0
         )
 
     async def _declaration_command(self, node: Node, streams: Streams) -> int:
         keyword, flags = (
             node.children[0].type,
-            "".join(grammar.node_source(child) for child in node.children if child.type == "word"),
+            "".join(bash_grammar.node_source(child) for child in node.children if child.type == "word"),
         )
         if {*flags} - {*"-aAgrxvf"}:
             raise Unknown(f"{keyword} {flags}: not supported by the built-in shell")
         for child in (child for child in _child_nodes(node) if child.type != "word"):
             text = (
-                grammar.node_source(child)
+                bash_grammar.node_source(child)
                 if child.type.startswith("variable")
                 else await self._create_expander(streams).text(child)
             )
@@ -751,9 +755,9 @@ class Shell:
 
     async def _test_command(self, node: Node, streams: Streams) -> int:
         """Evaluate ``[ ]`` or ``[[ ]]`` from its tokens, because the grammar does not model operator precedence."""
-        text, expander = grammar.node_source(node), self._create_expander(streams)
+        text, expander = bash_grammar.node_source(node), self._create_expander(streams)
         if not text.startswith("[["):
-            return await self._command(grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
+            return await self._command(bash_grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
         nodes, leaves = node.children[-2:0:-1], list[Node]()
         while nodes:
             child = nodes.pop()
@@ -806,7 +810,7 @@ class Shell:
             return await self.call(argv, streams) if argv else 0
         with self._variable_scope(), self._override_attributes(unexported_variables=self.unexported_variables):
             for child in assignments:
-                self._shadow_variable(name := grammar.node_source(_child_by_field(child, "name")))
+                self._shadow_variable(name := bash_grammar.node_source(_child_by_field(child, "name")))
                 await self._variable_assignment(child, streams)
                 self.unexported_variables -= {name}
             return await self.call(argv, streams) if argv else 0

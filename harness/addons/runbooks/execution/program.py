@@ -19,13 +19,12 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox._stub_mounts import mount_stubs, rewrite_stub_paths
 from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS
 from harness.addons.lab.state_dirs import read_bundled_file
-from harness.addons.runbooks import infer_cluster as clusters
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import infer_cluster, reader
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
 from harness.addons.runbooks._new_nodes import add_new_nodes, apply_stated_nodes
 from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
 from harness.addons.runbooks._stated_size import apply_stated_size, pair_names_with_addresses
-from harness.addons.runbooks.formats import markdown as markdown_page
+from harness.addons.runbooks.formats import markdown
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
 from harness.addons.runbooks.formats.source_file import (
@@ -101,7 +100,7 @@ class PreparedProgram:
         content = extract_embedded_script(content, path.name) or content
         page = "" if command else content.replace("\r\n", "\n")
         if not command:
-            inferences = [] if node else runbook.infer_clusters(content.encode(), path.name)
+            inferences = [] if node else reader.infer_clusters(content.encode(), path.name)
             rebuilds = bool(inferences) and inferences[0].verb == PlanVerb.RECOVER
             default_node = (
                 spec.node_names()[-1]
@@ -143,7 +142,7 @@ class PreparedProgram:
             return program, [SourceCommand(1, rewrite_script_paths(self.file_contents[""], visible))]
         parts = [
             part
-            for part in markdown_page.parse_runbook_parts(self.runbook_text)
+            for part in markdown.parse_runbook_parts(self.runbook_text)
             if isinstance(part, SourceCommand) and not part.aside
         ]
         lines = {part.line + at: line for part in parts for at, line in enumerate(part.text.split("\n"))}
@@ -285,7 +284,7 @@ def runbook_to_script(
     """
     commands = [
         command
-        for command in markdown_page.parse_runbook_parts(content)
+        for command in markdown.parse_runbook_parts(content)
         if isinstance(command, SourceCommand) and not command.aside
     ]
     if not commands:
@@ -340,10 +339,10 @@ def infer_program_cluster(
     new_nodes = dict(new_nodes or {})
     if spec.nodes:
         return add_new_nodes(spec, new_nodes)
-    content, inferences = read_script(path), list[runbook.InferredCluster]()
+    content, inferences = read_script(path), list[reader.InferredCluster]()
     command = interpreter_command(path, content)
     if not command:
-        text, inferences = content, runbook.infer_clusters(content.encode(), path.name)
+        text, inferences = content, reader.infer_clusters(content.encode(), path.name)
         inferences = [inferred for inferred in inferences if inferred.verb == verb] or inferences
     else:
         content = extract_embedded_script(content, path.name) or content
@@ -358,12 +357,12 @@ def infer_program_cluster(
         ]
         with suppress(BadInput):  # A program can be run even if it cannot be parsed.
             if not commands and command[0] in ("bash", "sh", "ansible-playbook"):
-                inferences = runbook.infer_clusters(
+                inferences = reader.infer_clusters(
                     full_script.encode(), "a.yml" if command[0].startswith("a") else "a.sh"
                 )
     can_use_default = bool(command) or not inferences
     with suppress(BadInput):
-        inferences = inferences or runbook.infer_clusters(_build_outline_script(text, commands).encode(), "a.sh")
+        inferences = inferences or reader.infer_clusters(_build_outline_script(text, commands).encode(), "a.sh")
     if not inferences:
         return add_new_nodes(spec, new_nodes)
     text = "\n".join([text, *commands])
@@ -385,7 +384,7 @@ def infer_program_cluster(
             unnamed = [
                 at for at in first.addresses()[: first.members] if nodes[at] == at and inferred.verb != PlanVerb.ADD
             ]
-            nodes[unnamed[-1] if unnamed else clusters.next_free_address([*nodes])] = inferred.node
+            nodes[unnamed[-1] if unnamed else infer_cluster.next_free_address([*nodes])] = inferred.node
     node_pairs = tuple((name, address) for address, name in nodes.items())
     return replace(
         first, nodes=node_pairs, spares=len(node_pairs) - first.members, versions=spec.versions, begin=spec.begin
@@ -399,7 +398,7 @@ def may_hide_node_names(path: Path, original_spec: ClusterSpec) -> bool:
     node of the cluster ``original_spec``. That cluster is then only a guess.
     """
     content = read_script(path)
-    if not interpreter_command(path, content) and runbook.infer_clusters(content.encode(), path.name):
+    if not interpreter_command(path, content) and reader.infer_clusters(content.encode(), path.name):
         return False
     text = "\n".join([content, *find_called_files(path, content)[1].values()])
     uses = re.search(

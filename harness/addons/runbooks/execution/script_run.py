@@ -25,10 +25,9 @@ from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes.containers import CallSite
 from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
-from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.lab.sandbox.unsupported import assess_unsupported as judged_refusal
+from harness.addons.lab.sandbox.unsupported import UnsupportedCommand, assess_unsupported
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.runbooks._stub_rules import suggest_stubs
@@ -45,8 +44,7 @@ from harness.addons.runbooks.execution.program import infer_program_cluster as i
 from harness.addons.runbooks.execution.recovery_causes import RecoveryMistake, RecoveryObserver
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
-from harness.addons.runbooks.formats.source_file import decode_placeholders
-from harness.addons.runbooks.formats.source_file import rewrite_script_paths as at_home
+from harness.addons.runbooks.formats.source_file import decode_placeholders, rewrite_script_paths
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster._runs.pod_stops import PodStop
@@ -497,7 +495,7 @@ def run_script(
         with closing(_create_cluster(spec, seed, move_leader=moved)) as cluster:
             changes, (interpreted, parts) = ChangeLog(cluster, times := ScriptClock(cluster)), program.for_interpreter()
             called_texts = {
-                name: at_home(text, interpreted.visible_paths)
+                name: rewrite_script_paths(text, interpreted.visible_paths)
                 for name, text in interpreted.file_contents.items()
                 if name
             }
@@ -608,7 +606,7 @@ def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) 
         raise BadInput(
             f"cannot interpret {path} ({why}), and the sandbox is unavailable",
             why=unavailable_reason,
-            todo=sandbox.INSTALL_COMMAND + alternative,
+            todo=bubblewrap.INSTALL_COMMAND + alternative,
         )
     if shutil.which(name := program.command[0]) is None:
         raise BadInput(f"{path} needs {name}, which is not installed", todo=INSTALL_COMMANDS.get(name, "install it"))
@@ -622,10 +620,10 @@ def _format_command(text: str) -> str:
 def sandbox_unavailable_reason() -> str:
     """Return the reason why the sandbox is unavailable, or "" if it is available."""
     try:
-        from harness.addons.lab.server import app as server  # noqa: F401
+        from harness.addons.lab.server import app  # noqa: F401
     except ImportError as error:
         return f"{error.name} is not installed: {extras.install_command('lab')}"
-    return sandbox.unavailable_reason() or ("" if shutil.which("kubectl") else "kubectl is not installed")
+    return bubblewrap.unavailable_reason() or ("" if shutil.which("kubectl") else "kubectl is not installed")
 
 
 class _RunSupervisor:
@@ -772,10 +770,10 @@ class _RunSupervisor:
         skipped_copies = [
             request
             for request in missing
-            if _WRITES_DATABASE_FILE.search(request.typed) and judged_refusal(request, (), shell=False).changes
+            if _WRITES_DATABASE_FILE.search(request.typed) and assess_unsupported(request, (), shell=False).changes
         ]
         for request in missing:
-            unsupported = judged_refusal(
+            unsupported = assess_unsupported(
                 request, program.file_contents[request.file].splitlines(), shell=program.command[0] == "bash"
             )
             # Check whether the refused command never returned, or ended the script, for example because of set -e.
@@ -872,9 +870,9 @@ class SandboxLab:
     clock: LabClock
     server: ApiServer
     practice: PracticeSession
-    sandboxes: list[sandbox.Sandbox] = field(default_factory=list)
+    sandboxes: list[bubblewrap.Sandbox] = field(default_factory=list)
 
-    def start_sandbox(self, new_sandbox: sandbox.Sandbox) -> None:
+    def start_sandbox(self, new_sandbox: bubblewrap.Sandbox) -> None:
         """Connect a sandbox to this lab and start its program."""
         self.server.serve_sandbox(*new_sandbox.sockets)
         self.sandboxes.append(new_sandbox)
@@ -882,7 +880,7 @@ class SandboxLab:
             self.clock.version = lambda: self.server.objects.watched_changes
             self.clock.connected = lambda: self.server.connection_count > 0
             self.clock.watched = lambda: bool(self.server.objects.watched)
-            self.clock.idle_marker = lambda: sandbox.idle_schedule_count(self.sandboxes)
+            self.clock.idle_marker = lambda: bubblewrap.idle_schedule_count(self.sandboxes)
         new_sandbox.start_script()
 
     def read_output(self) -> str:
@@ -911,7 +909,7 @@ def open_sandbox_lab(
         (folder / "inventory").write_text(build_inventory(spec), encoding="utf-8")
         times = create_clock(cluster)
         with closing(cluster), closing(ApiServer(cluster, times=times)) as server:
-            server.write_kubeconfig(folder / KUBECONFIG, port=sandbox.API_PORT)
+            server.write_kubeconfig(folder / KUBECONFIG, port=bubblewrap.API_PORT)
             (folder / "output").touch()
             yield SandboxLab(
                 folder, cluster, times, server, server.call_between_requests(lambda: PracticeSession(cluster, times))
@@ -936,7 +934,7 @@ def _run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Call
     (fault_marker := lab.folder / "hurt").touch()
     options += ["--ro-bind", str(fault_marker), "/lab/hurt"]
     with (lab.folder / "output").open("wb") as output:
-        with sandbox.open_sandbox(lab.folder, program.command, options, output.fileno()) as box:
+        with bubblewrap.open_sandbox(lab.folder, program.command, options, output.fileno()) as box:
             lab.start_sandbox(box)
             until = time.monotonic() + MAX_WALL_CLOCK_SECONDS
             while (code := box.process.poll()) is None and not should_stop() and time.monotonic() < until:

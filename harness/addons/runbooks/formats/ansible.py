@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER
 from harness.addons.runbooks.formats.source_file import SourceCommand
@@ -115,7 +115,7 @@ def _parse_playbook(text: str, numbers: Sequence[int]) -> list[SourceCommand] | 
         if not _PLAY_KEY_PATTERN.search(text):
             return None
         lines = list(zip(numbers, text.splitlines(), strict=False))
-        first = next((pair for pair in lines if tools.reaches_cluster(pair[1])), lines[0])
+        first = next((pair for pair in lines if detect.reaches_cluster(pair[1])), lines[0])
         expected = f"valid Ansible YAML ({getattr(error, 'problem', '') or 'the playbook is too large'})"
         return [SourceCommand(*first, aside=expected, runs_in_own_shell=True)]
     if not isinstance(items, list) or not all(isinstance(item, _YamlMapping) for item in items):

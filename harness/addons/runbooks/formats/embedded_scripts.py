@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 
 if TYPE_CHECKING:
     from yaml import Node
@@ -65,7 +65,7 @@ def _yaml_to_script(text: str) -> str:
         elif keys[-1] in ("run", "script", "before_script") or (keys[-1] in ("command", "args") and " " in value):
             commands = [_NEXT_STEP] * block + value.splitlines()
             lines[at : at + len(commands)] = commands
-    if not any(tools.reaches_cluster(line) or tools.starts_with_command(line) or ".sh" in line for line in lines):
+    if not any(detect.reaches_cluster(line) or detect.starts_with_command(line) or ".sh" in line for line in lines):
         return ""
     return "\n".join(["; ".join([*first, ": >/tmp/env"]), *lines[1:]])
 

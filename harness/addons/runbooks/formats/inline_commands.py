@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 from harness.addons.cmdline.prompts import parse_prompted_command
-from harness.addons.runbooks import command_table as commands
+from harness.addons.runbooks import command_table
 
 EXPECTED_EXPLICIT_STEP = "this command in a code block or a numbered step, if the operator should run it here"
 
@@ -61,7 +61,7 @@ def strip_list_marker(line: str) -> str:
     """Strip the number or bullet from ``line``. Return "" if the rest is not a command."""
     match = _LEADING_MARKUP_PATTERN.match(line)
     rest = line[match.end() :] if match else line
-    return rest if tools.starts_with_command(rest) else ""
+    return rest if detect.starts_with_command(rest) else ""
 
 
 def find_inline_commands(line: str, below: str = "") -> list[InlineCommand]:
@@ -85,7 +85,7 @@ def find_inline_commands(line: str, below: str = "") -> list[InlineCommand]:
     code_spans = [
         (match[2].strip(), line[: match.start()])
         for match in _INLINE_CODE_PATTERN.finditer(line)
-        if tools.starts_with_command(match[2].strip())
+        if detect.starts_with_command(match[2].strip())
     ]
     if not code_spans:
         return _find_unquoted_commands(line, below)
@@ -115,16 +115,16 @@ def _find_unquoted_commands(line: str, below: str) -> list[InlineCommand]:
     if parsed := parse_prompted_command(stripped):
         text, host = parsed
         if (
-            tools.starts_with_command(text)
-            or tools.is_compound(text)
-            or tools.is_assignment(text)
+            detect.starts_with_command(text)
+            or detect.is_compound(text)
+            or detect.is_assignment(text)
             or host
             or not stripped.startswith("#")
         ):
             return [InlineCommand(text, host)]
-    if (tools.is_compound(stripped) and ";" in stripped) or tools.is_assignment(stripped):
+    if (detect.is_compound(stripped) and ";" in stripped) or detect.is_assignment(stripped):
         return [InlineCommand(stripped)]
-    offsets = tools.find_command_offsets(stripped)
+    offsets = detect.find_command_offsets(stripped)
     if not offsets:
         script = strip_list_marker(stripped)
         return [InlineCommand(script)] if script and not _is_sentence(script) else []
@@ -146,7 +146,7 @@ def _find_unquoted_commands(line: str, below: str) -> list[InlineCommand]:
     if is_instruction and not _is_sentence(text):
         return [InlineCommand(text)]
     mentions = (
-        commands.extract_mentioned_command(stripped[at:])
+        command_table.extract_mentioned_command(stripped[at:])
         for at in offsets
         if not _is_repeated_or_negated(stripped[at:], stripped[:at], below)
     )

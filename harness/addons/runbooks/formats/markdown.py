@@ -11,13 +11,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from itertools import takewhile
 
-from harness.addons.cmdline import detect as tools
+from harness.addons.cmdline import detect
 from harness.addons.cmdline.prompts import parse_prompted_command
-from harness.addons.runbooks.formats import _hash_lines as hash_lines
-from harness.addons.runbooks.formats import ansible as playbook
-from harness.addons.runbooks.formats import host_hints as machines
-from harness.addons.runbooks.formats import inline_commands as loose
-from harness.addons.runbooks.formats import markup
+from harness.addons.runbooks.formats import _hash_lines, ansible, host_hints, inline_commands, markup
 from harness.addons.runbooks.formats._shown_values import attach_shown_values
 from harness.addons.runbooks.formats.pasted_output import OutputDetector
 from harness.addons.runbooks.formats.source_file import Heading, SourceCommand, is_complete_command
@@ -101,10 +97,10 @@ def _parse_document(numbered: list[tuple[int, str]]) -> list[SourceCommand | Hea
         attach_shown_values([part for part in parts if isinstance(part, SourceCommand)], parser.output_blocks)
         return parts
     commands, lines = [part for part in parts if isinstance(part, SourceCommand)], dict(numbered)
-    if hash_lines.is_hash_comment(commands, lines):
+    if _hash_lines.is_hash_comment(commands, lines):
         return list(_RunbookParser(numbered, is_hash_comment=True).parse_parts())
-    for command in hash_lines.find_ambiguous(commands, lines):
-        command.aside = hash_lines.EXPECTED_CLEAR_PROMPT
+    for command in _hash_lines.find_ambiguous(commands, lines):
+        command.aside = _hash_lines.EXPECTED_CLEAR_PROMPT
     return parts
 
 
@@ -113,7 +109,7 @@ class _RunbookParser:
         self._is_hash_comment = is_hash_comment
         self._numbers = [number for number, _ in numbered]
         self._lines = lines = [line for _, line in numbered]
-        self._playbooks = playbook.find_playbooks(numbered)
+        self._playbooks = ansible.find_playbooks(numbered)
         self.has_code_blocks = any(_CODE_FENCE_PATTERN.match(line) for line in lines)
         self._closing, self._is_output_block, self._prompted, self._mixed = "", False, False, False
         self._manifest = False
@@ -141,10 +137,14 @@ class _RunbookParser:
                 continue
             heading = None if self._closing else _HEADING_PATTERN.fullmatch(line)
             if heading and not (heading[1] and not self.has_code_blocks):
-                self._last, self._prose, self._machines = None, [], machines.find_named_hosts(heading[1] or heading[2])
+                self._last, self._prose, self._machines = (
+                    None,
+                    [],
+                    host_hints.find_named_hosts(heading[1] or heading[2]),
+                )
                 yield Heading(number, (heading[1] or heading[2]).strip())
-                for piece in loose.find_inline_commands((heading[1] or heading[2]).strip()):
-                    yield SourceCommand(number, piece.text, aside=piece.aside or loose.EXPECTED_EXPLICIT_STEP)
+                for piece in inline_commands.find_inline_commands((heading[1] or heading[2]).strip()):
+                    yield SourceCommand(number, piece.text, aside=piece.aside or inline_commands.EXPECTED_EXPLICIT_STEP)
                 continue
             pieces = self._parse_code_line(line) if self._closing else self._parse_prose_line(line, at)
             stripped, is_output = (
@@ -164,9 +164,9 @@ class _RunbookParser:
                 continuation = self._continuation_lines(piece.text, at) if piece is pieces[-1] else []
                 at += len(continuation)
                 text = "\n".join([piece.text, *continuation])
-                line_hosts = machines.find_named_hosts("" if self._closing else line.replace(piece.text, " "))
+                line_hosts = host_hints.find_named_hosts("" if self._closing else line.replace(piece.text, " "))
                 paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2].replace("\n", " ")
-                self._machines = line_hosts or machines.find_named_hosts(paragraph) or self._machines
+                self._machines = line_hosts or host_hints.find_named_hosts(paragraph) or self._machines
                 prose = " ".join(self._prose)
                 command = SourceCommand(number, text, prose, piece.host, piece.aside, mentioned_hosts=self._machines)
                 if not piece.aside:
@@ -190,12 +190,12 @@ class _RunbookParser:
         first_line = next((line for line in self._lines[at:end] if line.strip()), "")
         self._manifest = fence[2].lower() in _MANIFEST_LANGUAGES
         self._is_output_block = fence[2].lower() in _OUTPUT_LANGUAGES or (
-            not tools.starts_with_command(first_line.strip()) and OutputDetector().is_output(first_line)
+            not detect.starts_with_command(first_line.strip()) and OutputDetector().is_output(first_line)
         )
         commands = [
             candidate
             for candidate in self._lines[at:end]
-            if _is_prompted(candidate) or tools.starts_with_command(candidate.strip())
+            if _is_prompted(candidate) or detect.starts_with_command(candidate.strip())
         ]
         if self._manifest or not commands:
             self.output_blocks.append((self._numbers[at - 1], "\n".join(self._lines[at:end])))
@@ -203,7 +203,7 @@ class _RunbookParser:
         self._mixed = self._prompted and not all(map(_is_prompted, commands))
         return True
 
-    def _parse_code_line(self, line: str) -> list[loose.InlineCommand]:
+    def _parse_code_line(self, line: str) -> list[inline_commands.InlineCommand]:
         """Return the command in a line of a code block, or [] if there is none.
 
         Unrecognized text counts as a command unless it appears to be output.
@@ -212,37 +212,39 @@ class _RunbookParser:
         if parsed := parse_prompted_command(stripped):
             text, host = parsed
             commented = stripped.startswith("#") and not host
-            if not commented or tools.starts_with_command(text) or tools.is_compound(text):
+            if not commented or detect.starts_with_command(text) or detect.is_compound(text):
                 return [
-                    loose.InlineCommand(text, host, _EXPECTED_CONSISTENT_PROMPTS if commented and self._mixed else "")
+                    inline_commands.InlineCommand(
+                        text, host, _EXPECTED_CONSISTENT_PROMPTS if commented and self._mixed else ""
+                    )
                 ]
         if (
-            tools.starts_with_command(stripped)
-            or tools.is_compound(stripped)
+            detect.starts_with_command(stripped)
+            or detect.is_compound(stripped)
             or re.match(r"(export\s+)?[A-Za-z_]\w*\+?=", stripped)
         ):
-            return [loose.InlineCommand(stripped)]
-        if text := loose.strip_list_marker(stripped):
-            return [loose.InlineCommand(text)]
+            return [inline_commands.InlineCommand(stripped)]
+        if text := inline_commands.strip_list_marker(stripped):
+            return [inline_commands.InlineCommand(text)]
         if self._manifest and stripped[:1] != "#":
             return [
                 replace(piece, aside=_EXPECTED_OUTSIDE_MANIFEST)
-                for piece in loose.find_inline_commands(stripped)
+                for piece in inline_commands.find_inline_commands(stripped)
                 if piece.aside
             ][:1]
         is_output = self._is_output_block or (self._prompted and not self._mixed)
         if is_output or not stripped or stripped.startswith("#") or self._output_detector.is_output(stripped):
             return []
-        return [loose.InlineCommand(stripped)]
+        return [inline_commands.InlineCommand(stripped)]
 
-    def _parse_prose_line(self, line: str, at: int) -> list[loose.InlineCommand]:
-        if self._is_hash_comment and hash_lines.has_leading_hash(line):
+    def _parse_prose_line(self, line: str, at: int) -> list[inline_commands.InlineCommand]:
+        if self._is_hash_comment and _hash_lines.has_leading_hash(line):
             return []
         if (
             self._session
             and self._last is not None
             and not parse_prompted_command(line)
-            and not tools.starts_with_command(line.strip())
+            and not detect.starts_with_command(line.strip())
         ):
             return []
         if not line.strip() or (self._last is not None and self._output_detector.is_output(line)):
@@ -252,7 +254,7 @@ class _RunbookParser:
         fence = _CODE_FENCE_PATTERN.match(self._lines[at]) if at < len(self._lines) else None
         closing = _CLOSING_FENCES.get(fence[1], fence[1]) if fence else ""
         inside = takewhile(lambda line: not line.strip().startswith(closing), self._lines[at + 1 :]) if fence else ()
-        return loose.find_inline_commands(
+        return inline_commands.find_inline_commands(
             line, "\n".join(inside)
         )  # Pass the next code block if only blank lines precede it.
 
@@ -275,4 +277,4 @@ class _RunbookParser:
 
 def _is_prompted(line: str) -> bool:
     parsed = parse_prompted_command(line)
-    return parsed is not None and (bool(parsed[1]) or tools.starts_with_command(parsed[0]))
+    return parsed is not None and (bool(parsed[1]) or detect.starts_with_command(parsed[0]))

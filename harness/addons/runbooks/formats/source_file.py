@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.addons.cmdline import bash_grammar as grammar
+from harness.addons.cmdline import bash_grammar
 from harness.addons.cmdline._helm.chart_source import CHART_FILES
 from harness.addons.lab._script_paths import choose_script_directory
 from harness.addons.runbooks.formats._file_references import FileReferences
@@ -84,7 +84,7 @@ def decode_placeholders(text: str) -> str:
 
 def is_complete_command(text: str) -> bool:
     """Return whether ``text`` is a syntactically complete shell command."""
-    return not text.endswith("\\") and not grammar.parse(encode_placeholders(text)).root_node.has_error
+    return not text.endswith("\\") and not bash_grammar.parse(encode_placeholders(text)).root_node.has_error
 
 
 def decode(data: bytes, name: str) -> str:

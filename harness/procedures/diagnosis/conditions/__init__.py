@@ -8,6 +8,7 @@ from harness.procedures.diagnosis import _upgrades
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import (
     _empty_nb,
+    _logged_faults,
     _old_configuration,
     _truncated_input,
     _wrong_values,
@@ -17,16 +18,15 @@ from harness.procedures.diagnosis.conditions import (
     majority,
     nb_leader,
     nodes,
+    non_members,
     outage,
+    plan_blockers,
     size,
+    stale_input,
     storage,
     symptoms,
     tls,
 )
-from harness.procedures.diagnosis.conditions import _logged_faults as logged
-from harness.procedures.diagnosis.conditions import non_members as outside
-from harness.procedures.diagnosis.conditions import plan_blockers as of_plans
-from harness.procedures.diagnosis.conditions import stale_input as between
 
 CATALOGUE: tuple[Condition, ...] = (
     _wrong_values.detect_unexplained_state,
@@ -35,13 +35,13 @@ CATALOGUE: tuple[Condition, ...] = (
     access.detect_exec_failure,
     _old_configuration.detect_old_configuration,
     *(
-        outside.detect_last_copy,
-        between.detect_outdated_input,
+        non_members.detect_last_copy,
+        stale_input.detect_outdated_input,
         majority.detect_permanent_quorum_loss,
-        outside.detect_second_cluster,
+        non_members.detect_second_cluster,
     ),
     _empty_nb.detect_empty_nb,
-    *(outage.detect_missing_tls, logged.detect_expired_certificate, logged.detect_invalid_certificate),
+    *(outage.detect_missing_tls, _logged_faults.detect_expired_certificate, _logged_faults.detect_invalid_certificate),
     outage.detect_all_addresses_changed,
     *(
         majority.detect_unreachable_majority,
@@ -58,8 +58,18 @@ CATALOGUE: tuple[Condition, ...] = (
         storage.detect_damaged_file,
     ),
     *(symptoms.file_check_failed, symptoms.second_network),
-    *(outside.detect_dropped_database, outside.detect_member_of_one_database, outside.detect_pending_addition),
-    *(tls.tls_off, tls.detect_tls_rotation, tls.tls_switched, majority.detect_no_leader, of_plans.detect_stale_members),
+    *(
+        non_members.detect_dropped_database,
+        non_members.detect_member_of_one_database,
+        non_members.detect_pending_addition,
+    ),
+    *(
+        tls.tls_off,
+        tls.detect_tls_rotation,
+        tls.tls_switched,
+        majority.detect_no_leader,
+        plan_blockers.detect_stale_members,
+    ),
     *(
         _wrong_values.detect_differing_node_address,
         nodes.detect_changed_address,
@@ -68,26 +78,30 @@ CATALOGUE: tuple[Condition, ...] = (
         nodes.detect_unresponsive_node,
         nodes.detect_missing_pod,
     ),
-    *(outside.detect_kicked_server, nb_leader.detect_unlisted_nb_leader),
-    *(outside.detect_start_without_files, of_plans.detect_unresponsive_member, nodes.detect_member_not_in_node_ips),
+    *(non_members.detect_kicked_server, nb_leader.detect_unlisted_nb_leader),
+    *(
+        non_members.detect_start_without_files,
+        plan_blockers.detect_unresponsive_member,
+        nodes.detect_member_not_in_node_ips,
+    ),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
     *(client_ports.detect_blocked_port, client_ports.detect_unchecked_ports),
-    *(logged.detect_recent_error, logged.detect_possible_error, logged.detect_unread_logs),
+    *(_logged_faults.detect_recent_error, _logged_faults.detect_possible_error, _logged_faults.detect_unread_logs),
     _empty_nb.detect_unread_ports,
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
-    *(of_plans.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
+    *(plan_blockers.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
     *(
-        of_plans.PODS,
-        of_plans.detect_incomplete_rollout,
-        between.partly_told,
-        between.detect_unrecognized_input,
-        of_plans.DRIFT,
+        plan_blockers.PODS,
+        plan_blockers.detect_incomplete_rollout,
+        stale_input.partly_told,
+        stale_input.detect_unrecognized_input,
+        plan_blockers.DRIFT,
     ),
     *(
         storage.detect_unqueried_storage,
         storage.detect_unread_file,
         storage.detect_stale_files,
-        of_plans.detect_unsafe_release,
+        plan_blockers.detect_unsafe_release,
         size.detect_short_northd_probe,
         size.detect_low_memory_limit,
         size.detect_short_election_timer,

@@ -12,7 +12,7 @@ from harness.cluster._logs.evidence import RECENT_SECONDS, ChainCheck, Evidence
 from harness.cluster._logs.lines import CERTIFICATE_EXPIRED, Severity, Subject, without_header
 from harness.cluster.preflight import WARN, Check
 from harness.procedures.advice_tags import request_output
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._failing_pods import (
     MAX_QUOTED_LINES,
     Cause,
@@ -140,7 +140,7 @@ def detect_unread_logs(view: ClusterView, files: Files) -> Iterator[Check]:
 def _print_expiry_commands(view: ClusterView) -> tuple[str, ...]:
     pods = sorted((pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node), key=lambda pod: not pod.ready)
     return tuple(
-        kubectl.in_pod(view, str(pod.node), line) for pod in pods[:1] for line in (DATE_COMMAND, CHAIN_COMMAND)
+        advice_commands.in_pod(view, str(pod.node), line) for pod in pods[:1] for line in (DATE_COMMAND, CHAIN_COMMAND)
     )
 
 

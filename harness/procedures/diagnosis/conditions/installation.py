@@ -12,7 +12,7 @@ from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions._wrong_values import UNEXPLAINED_STATE
 from harness.procedures.diagnosis.servers import pods_are_listed
@@ -56,18 +56,18 @@ def _standalone_finding(view: ClusterView, database: Database, unclustered: Sequ
             f"{database} is not clustered, and its only server, on {names}, is Ready",
             "this is normal in single-replica mode (OVN_CENTRAL_MODE=single); otherwise a recovery is incomplete",
             "add the Deployment to the input, so that ovnswap can determine the mode",
-            (f"kubectl get deployment {CENTRAL} {kubectl.kubectl_with_namespace(view)} -o yaml",),
+            (f"kubectl get deployment {CENTRAL} {advice_commands.kubectl_with_namespace(view)} -o yaml",),
             databases=(database.value,),
             forbids_all=True,
         )
-    file = f"{kubectl.DIRECTORY_IN_POD}/{database.file}"
+    file = f"{advice_commands.DIRECTORY_IN_POD}/{database.file}"
     return Observation(
         f"{database} is not running as a clustered database on {names}",
         "a standalone database has no replicas and no members to change",
         "back up the file and check whether it is standalone; in a recovery, "
         "the first node in NODE_IPS bootstraps a cluster from its standalone file when its pod starts",
         tuple(
-            kubectl.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
+            advice_commands.in_pod(view, report.node, f"sh -c 'ovsdb-tool db-is-standalone {file} && echo standalone'")
             for report in unclustered
         ),
         tuple(f"{database} server on {report.node}: {report.error}" for report in unclustered),

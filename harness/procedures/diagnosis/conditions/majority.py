@@ -13,8 +13,7 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice_tags import (
     request_output,
 )
-from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis import advice_commands, plan_checks
 from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
@@ -173,7 +172,7 @@ def detect_unreachable_majority(view: ClusterView, files: Files) -> Iterator[Che
                 f"{quorum} needed; missing: {names}",
                 "writes and membership changes are blocked until enough members return",
                 todo,
-                tuple(kubectl.restart_command(view, member.name) for member in leaving[:1]),
+                tuple(advice_commands.restart_command(view, member.name) for member in leaving[:1]),
                 evidence=tuple(f"{database}: {describe_last_contact(server)}" for server in missing),
                 databases=(database.value,),
             )
@@ -253,7 +252,7 @@ def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
         names = ", ".join(server.name for server in leaderless.servers) or "the members"
         leader, alone = leaderless.leader, len(leaderless.servers) == 1
         command = (
-            kubectl.query_status(view, database, leaderless.servers[0].name)
+            advice_commands.query_status(view, database, leaderless.servers[0].name)
             if alone
             else query_all_statuses(database, view.namespace)
         )
@@ -435,7 +434,7 @@ def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
         "no pod lists both leaders in its NODE_IPS, "
         "so changes do not propagate from nb to sb and new pods get no network",
         f"transfer leadership, and repeat if {view.name_at(host)} is elected again: "
-        f"{kubectl.in_pod(view, node, command)}",
+        f"{advice_commands.in_pod(view, node, command)}",
         evidence=tuple(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}" for pod in pods),
         databases=(database.value,),
     )

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.cluster.preflight import Check
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import command_lines
 from harness.util.phrases import count_noun
 
 
@@ -27,7 +27,7 @@ def detect_unlisted_nb_leader(view: ClusterView, files: Files) -> Iterator[Check
             f"the ovn-central pod on {pod.node} cannot start: its NODE_IPS lacks {leader} ({host}), the leader of nb",
             "with OVN_VERSION_COMPATIBILITY set, the start script exits unless it reaches the leader of nb",
             f"transfer the leadership of nb away from {leader}",
-            commands=(lines.transfer_leadership(view, kubectl.pod_on(view, leader), Database.NB),),
+            commands=(command_lines.transfer_leadership(view, advice_commands.pod_on(view, leader), Database.NB),),
             evidence=(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}, {count_noun(pod.restarts, 'restart')}",),
             hosts=(pod.address or "",),
         )

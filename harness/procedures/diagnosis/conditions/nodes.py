@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
 from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.preflight import Check
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import (
@@ -189,7 +189,7 @@ def detect_missing_pod(view: ClusterView, files: Files) -> Iterator[Check]:
                 "then check the status again",
                 (
                     f"kubectl describe node {word(node.name)}",
-                    f"kubectl get pod {kubectl.kubectl_with_namespace(view)} -l app={CENTRAL} -o wide",
+                    f"kubectl get pod {advice_commands.kubectl_with_namespace(view)} -l app={CENTRAL} -o wide",
                 ),
                 tuple(f"pod {pod.name} on {node.name}: {pod.reason or pod.phase}" for pod in pods) or ("the pod list",),
                 (node.address,),

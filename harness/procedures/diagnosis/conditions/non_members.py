@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health
-from harness.cluster import status_precedence as statements
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, health, status_precedence
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import (
     ID_DIGITS,
@@ -25,8 +24,7 @@ from harness.procedures._advice.remedy import CopyRecovery, FileComparison
 from harness.procedures.advice_tags import (
     Advice,
 )
-from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis import stray_servers as outsiders
+from harness.procedures.diagnosis import advice_commands, stray_servers
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed, report_host
@@ -103,7 +101,11 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
     leaders = {db: pair for db in databases if (pair := view.leader(db)) is not None}
     names, others = " and ".join(map(str, databases)), list(dict.fromkeys(pair[0] for pair in leaders.values()))
     other = " and ".join(others)
-    saved = [kubectl.save_file(view, db, node) for db in databases] if view.unknown and view.central_pod(node) else []
+    saved = (
+        [advice_commands.save_file(view, db, node) for db in databases]
+        if view.unknown and view.central_pod(node)
+        else []
+    )
     keep = _build_keep_command(view, node, others, databases[0])
     led = [(copy, leaders[copy.database][1]) for copy in copies]
     foreign = [copy for copy, leading in led if copy.cluster_id != leading.cluster_id]
@@ -120,7 +122,10 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
         f"{node} may have rows of {names} that are missing from the cluster led by {other}",
         why,
         advice.format(),
-        (*saved, *(kubectl.in_pod(view, name, f"ls {kubectl.DIRECTORY_IN_POD}") for name in uninspected)),
+        (
+            *saved,
+            *(advice_commands.in_pod(view, name, f"ls {advice_commands.DIRECTORY_IN_POD}") for name in uninspected),
+        ),
         tuple(
             f"{copy.database}: {describe_copies([copy])}; {name} leads cluster {(status.cluster_id or '')[:4]}, "
             f"{count_noun(len(status.servers), 'member')}, last log index {status.log_end - 1}"
@@ -219,7 +224,7 @@ def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             forbids_all=True,
         )
     if not by_node:
-        for database in outsiders.suspect_databases(view, files):
+        for database in stray_servers.suspect_databases(view, files):
             # Report nothing if every server is leaving or joining. A server that is stuck leaving must be restarted
             # first.
             if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
@@ -233,7 +238,7 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database, file
     """
     hosts = health.member_hosts(view, database)
     inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
-    outside = [node.name for node in outsiders.missing_members(view, database)]
+    outside = [node.name for node in stray_servers.missing_members(view, database)]
     authority = health.authoritative_status(view, database)
     todo, commands = _advise_on_possible_second_cluster(view, database, files, inside, outside)
     return Observation(
@@ -254,7 +259,7 @@ def _advise_on_possible_second_cluster(
     view: ClusterView, database: Database, files: Files, inside: list[str], outside: list[str]
 ) -> tuple[str, tuple[str, ...]]:
     """Return the suggested fix and its commands. ``inside`` and ``outside`` split the nodes by cluster membership."""
-    reachable = [node.name for node in outsiders.find_possible_holders(view, database, files) if node.ready]
+    reachable = [node.name for node in stray_servers.find_possible_holders(view, database, files) if node.ready]
     down = [node.name for node in view.nodes if node.name in outside and not node.ready]
     # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
     # Keeping the responding cluster discards every other copy, so offer that only if no reachable node may have one.
@@ -281,9 +286,9 @@ def _advise_on_possible_second_cluster(
 
 def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: list[str]) -> tuple[str, ...]:
     """Return the commands that print the cluster ID of the files on ``nodes``, if the view is incomplete."""
-    tool = f"ovsdb-tool db-cid {kubectl.DIRECTORY_IN_POD}/{database.file}"
+    tool = f"ovsdb-tool db-cid {advice_commands.DIRECTORY_IN_POD}/{database.file}"
     placed = [name for name in nodes if view.central_pod(name) or not pods_are_listed(view)]
-    return tuple(kubectl.in_pod(view, name, tool) for name in placed) if view.unknown else ()
+    return tuple(advice_commands.in_pod(view, name, tool) for name in placed) if view.unknown else ()
 
 
 def _suggest_file_comparison(view: ClusterView, node: str) -> FileComparison:
@@ -297,8 +302,8 @@ def detect_kicked_server(view: ClusterView, files: Files) -> Iterator[Check]:
 
     Nothing is reported if the responding cluster may be a new, empty one. These nodes may then hold the real data.
     """
-    if not outsiders.suspect_databases(view, files):
-        for node, pod in outsiders.find_failed_joins(view):
+    if not stray_servers.suspect_databases(view, files):
+        for node, pod in stray_servers.find_failed_joins(view):
             evidence = []
             for database in DATABASES:
                 if (report := view.report(database, node.name)) is not None and report.error:
@@ -322,7 +327,7 @@ def detect_member_of_one_database(view: ClusterView, files: Files) -> Iterator[C
     members = {database: health.member_hosts(view, database) for database in DATABASES}
     if not all(members.values()):
         return
-    suspect = outsiders.suspect_databases(view, files)
+    suspect = stray_servers.suspect_databases(view, files)
     for has, lacks in (DATABASES, DATABASES[::-1]):
         for host in sorted(set(members[has]) - set(members[lacks])) if lacks not in suspect else ():
             joiner = next(
@@ -379,8 +384,8 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                     "if there is no progress for ten minutes, check its status and log"
                 )
                 commands = (
-                    kubectl.query_status(view, database, joiner.node),
-                    kubectl.server_log_command(view, database, joiner.node),
+                    advice_commands.query_status(view, database, joiner.node),
+                    advice_commands.server_log_command(view, database, joiner.node),
                 )
             evidence = []
             if joiner.phase and (pair := view.leader(database)) is not None:
@@ -403,7 +408,7 @@ def detect_start_without_files(view: ClusterView, files: Files) -> Iterator[Chec
     """Report each server that has just started empty and leads only itself, while another server leads the cluster."""
     for report in view.reports:
         pair = view.leader(report.database)
-        if pair is None or not report.error.startswith(statements.RESTARTED_EMPTY):
+        if pair is None or not report.error.startswith(status_precedence.RESTARTED_EMPTY):
             continue
         name = report.node
         rejoin = f"repair the member: ovnswap plan repair {name}"

@@ -11,7 +11,7 @@ from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
 from harness.cluster.start_failure import FailureCause, StartFailure
 from harness.procedures.advice_tags import request_output
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.util.phrases import join_names
@@ -72,7 +72,7 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
         return damage
     unread = _find_nodes_with_unread_logs(view)
     if view.from_input and unread and len(databases) == len(DATABASES):
-        commands = tuple(kubectl.log(view, node) for node in unread)
+        commands = tuple(advice_commands.log(view, node) for node in unread)
         return OutageCause(
             remediation=request_output(", to find the cause", several=len(unread) > 1), commands=commands
         )
@@ -120,7 +120,7 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
             "the Secret kube-ovn-tls does not exist or is not mounted",
             f"restore the Secret kube-ovn-tls in the namespace {view.namespace}, and check that {CENTRAL} mounts it at "
             "/var/run/tls. Do not change the database files; the pods restart by themselves within five minutes",
-            (f"kubectl get secret {kubectl.kubectl_with_namespace(view)} kube-ovn-tls",),
+            (f"kubectl get secret {advice_commands.kubectl_with_namespace(view)} kube-ovn-tls",),
             _quote_logs(failures),
         )
 

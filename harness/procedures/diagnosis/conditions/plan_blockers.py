@@ -12,8 +12,7 @@ from harness.procedures.advice_tags import (
     UnresponsivePod,
     request_output,
 )
-from harness.procedures.diagnosis import advice_commands as kubectl
-from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis import advice_commands, plan_checks
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis.base import Condition, Files, Observation, condition
 from harness.procedures.diagnosis.servers import (
@@ -124,7 +123,7 @@ def detect_unresponsive_member(view: ClusterView, files: Files) -> Iterator[Chec
 def _request_missing_statuses(view: ClusterView, finding: Check, servers: list[ConfiguredServer]) -> Check:
     """Return ``finding`` with a request for the status of ``servers`` if the input does not show their state."""
     if servers and not pods_are_listed(view):
-        commands = tuple(kubectl.query_status(view, server.database, server.name) for server in servers)
+        commands = tuple(advice_commands.query_status(view, server.database, server.name) for server in servers)
         return replace(finding, todo="query that server and add the output to the input", commands=commands)
     is_running = find_tag(finding.todo, UnresponsivePod) is not None
     if view.unknown and is_running and any(member.report is None for member in servers):

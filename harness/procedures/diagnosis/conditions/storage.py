@@ -13,15 +13,14 @@ from harness.cluster.file_check import get_file_damage
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
 from harness.cluster.symptoms import SymptomKind
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.stale_input import MAX_EVIDENCE_LINES
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
 from harness.procedures.recover_errors import format_file_collection
-from harness.procedures.steps import ScaleMonitor
-from harness.procedures.steps import command_lines as lines
+from harness.procedures.steps import ScaleMonitor, command_lines
 from harness.procedures.steps.clients import may_have_monitor
 from harness.util.phrases import count_noun
 from harness.util.quoting import Expression
@@ -103,7 +102,7 @@ def detect_replaced_file(view: ClusterView, files: Files) -> Iterator[Check]:
             "this member will be lost when its pod restarts",
             "do not restart that pod; stop kube-ovn-monitor, which replaces the file, "
             "then make the server rewrite its file",
-            (*ScaleMonitor(0).commands(view), kubectl.in_pod(view, name, compact)),
+            (*ScaleMonitor(0).commands(view), advice_commands.in_pod(view, name, compact)),
             (f"{database} status of {name}: status: {storage}",),
             (report_host(view, report),),
             (database.value,),
@@ -116,7 +115,7 @@ def detect_cluster_id_mismatch(view: ClusterView, files: Files) -> Iterator[Chec
     for report in view.reports:
         if report.status is None or not has_other_cluster_id(report.status):
             continue
-        database, name, directory = report.database, report.node, kubectl.DIRECTORY_IN_POD
+        database, name, directory = report.database, report.node, advice_commands.DIRECTORY_IN_POD
         keep = f"ln {directory}/{database.file} {directory}/other-cluster-{database}-{report.status.log_end}.db"
         compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
         yield Observation(
@@ -124,7 +123,7 @@ def detect_cluster_id_mismatch(view: ClusterView, files: Files) -> Iterator[Chec
             f"the server does not serve the data in this file, and a restart of its pod can split {database}",
             "do not restart that pod; keep the file under a second name, then make the server rewrite its file. "
             "If the server refuses to store a duplicate snapshot, create a pod and repeat the last command",
-            (kubectl.in_pod(view, name, keep), kubectl.in_pod(view, name, compact)),
+            (advice_commands.in_pod(view, name, keep), advice_commands.in_pod(view, name, compact)),
             (f"{database} status of {name}: status: {storage_status(report)}",),
             (report_host(view, report),),
             (database.value,),
@@ -134,8 +133,8 @@ def detect_cluster_id_mismatch(view: ClusterView, files: Files) -> Iterator[Chec
 
 def _query_all_storage_command(view: ClusterView, database: Database) -> str:
     """Return a command that prints the storage status of every server."""
-    pods = f"$(kubectl get pod {kubectl.kubectl_with_namespace(view)} -l app={CENTRAL} -o name)"
-    return f"for p in {pods}; do {lines.query_storage_status(view, database, '$p', Expression('$p'))}; done"
+    pods = f"$(kubectl get pod {advice_commands.kubectl_with_namespace(view)} -l app={CENTRAL} -o name)"
+    return f"for p in {pods}; do {command_lines.query_storage_status(view, database, '$p', Expression('$p'))}; done"
 
 
 DISK_ERROR = re.compile(r"no space left|disk full|quota exceeded|read-only file system|input/output error", re.I)
@@ -165,9 +164,9 @@ def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
                 f"free up disk space on {report.node}, then restart its pod{stall}",
                 (
                     *stopped,  # Stop the monitor first, or it would replace the nb file with a truncated copy.
-                    kubectl.in_pod(view, report.node, f"df -h {kubectl.DIRECTORY_IN_POD}"),
-                    kubectl.restart_command(view, report.node, DATABASES),
-                    kubectl.wait_for_member(view, database, host),
+                    advice_commands.in_pod(view, report.node, f"df -h {advice_commands.DIRECTORY_IN_POD}"),
+                    advice_commands.restart_command(view, report.node, DATABASES),
+                    advice_commands.wait_for_member(view, database, host),
                     *started,
                 ),
                 (f"{database} status of {report.node}: {symptom}",),
@@ -266,7 +265,7 @@ def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
             "a server that starts with these files crash-loops or joins with a stale server ID",
             todo,
             commands,
-            tuple(f"{kubectl.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
+            tuple(f"{advice_commands.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
             (node.address,),
         )
 
@@ -288,6 +287,6 @@ def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) ->
         )
         return todo, format_file_collection(view, [node])
     present = [database for database in DATABASES if {database.file, database.header} & set(files.databases)]
-    commands = [command for database in present for command in kubectl.set_files_aside(view, database, node)]
+    commands = [command for database in present for command in advice_commands.set_files_aside(view, database, node)]
     todo = f"move them aside before {node} runs ovn-central again (a plan to add the node does this for you)"
     return todo, tuple(dict.fromkeys(commands))

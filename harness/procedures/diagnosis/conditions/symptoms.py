@@ -12,7 +12,7 @@ from harness.cluster.file_check import get_file_damage
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.procedures.advice_tags import request_output
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import report_host
 from harness.procedures.steps import ResetAgents
@@ -37,7 +37,9 @@ def _on_nodes(symptoms: list[Symptom]) -> str:
 
 
 def _check_file_command(view: ClusterView, database: Database, node: str) -> str:
-    return kubectl.in_pod(view, node, f"ovsdb-tool check-cluster {kubectl.DIRECTORY_IN_POD}/{database.file}")
+    return advice_commands.in_pod(
+        view, node, f"ovsdb-tool check-cluster {advice_commands.DIRECTORY_IN_POD}/{database.file}"
+    )
 
 
 @condition("file-check-failed")
@@ -71,7 +73,7 @@ def file_check_failed(view: ClusterView, files: Files) -> Iterator[Check]:
             finding = replace(
                 finding,
                 todo="do not restart any pod; make the server rewrite its file, then check the file again",
-                commands=(kubectl.in_pod(view, node, compact), _check_file_command(view, database, node)),
+                commands=(advice_commands.in_pod(view, node, compact), _check_file_command(view, database, node)),
             )
         yield finding
     for symptom in _select(view, SymptomKind.DAMAGED_FILE):
@@ -192,7 +194,9 @@ def stale_client(view: ClusterView, files: Files) -> Iterator[Check]:
     for (database, is_northd), symptoms in groups.items():
         reset = f"{database}-cluster-state-reset"
         pods = (str(pod.node) for pod in view.pods_of(CENTRAL) if pod.active and pod.node)
-        northd_commands = tuple(kubectl.in_pod(view, node, f"ovn-appctl -t ovn-northd {reset}") for node in pods)
+        northd_commands = tuple(
+            advice_commands.in_pod(view, node, f"ovn-appctl -t ovn-northd {reset}") for node in pods
+        )
         yield Observation(
             f"{'ovn-northd' if is_northd else 'ovn-controller'}{_on_nodes(symptoms)} rejects {database} as stale: "
             f"{symptoms[-1].line}",

@@ -9,7 +9,7 @@ from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import keeps_raft_on_tcp
 from harness.cluster.preflight import Check
 from harness.cluster.tls import is_tls_enabled as is_tls_enabled  # noqa: PLC0414
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers
 from harness.procedures.diagnosis.stray_servers import other_scheme
@@ -69,7 +69,7 @@ def detect_tls_rotation(view: ClusterView, files: Files) -> Iterator[Check]:
                 "wait two minutes, then check the status again; if the problem persists, "
                 "compare the certificates on both nodes",
                 tuple(
-                    kubectl.in_pod(view, node, "sha256sum /var/run/tls/cacert /var/run/tls/cert")
+                    advice_commands.in_pod(view, node, "sha256sum /var/run/tls/cacert /var/run/tls/cert")
                     for node in (pair[0], server.name)
                 ),
                 (f"{database} status of {pair[0]}: Connections: shows no connection to {server.entry.nickname}",),

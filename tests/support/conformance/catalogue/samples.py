@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.conformance import language as do
+from tests.support.conformance import language
 from tests.support.conformance.catalogue.case import LASTING, Case, expect, ignore_reply
 from tests.support.conformance.interpreter import formation_steps
 
@@ -13,16 +13,17 @@ CASES = (
         (
             *formation_steps(1),
             expect(
-                do.Look(
+                language.Look(
                     1, ("status", "role", "term", "leader", "vote", "election_timer", "log", "uncommitted", "indexes")
                 ),
                 "status cluster member; role leader; term 1; leader self; vote self; election_timer 1000; log [2, 3]; "
                 "uncommitted 0; indexes s1:2/2",
             ),
             expect(
-                do.Look(1, ("connections", "disconnections", "members")), "connections; disconnections 0; members s1"
+                language.Look(1, ("connections", "disconnections", "members")),
+                "connections; disconnections 0; members s1",
             ),
-            expect(do.Look(1, ("connected",)), "connected True"),
+            expect(language.Look(1, ("connected",)), "connected True"),
         ),
     ),
     Case(
@@ -30,23 +31,27 @@ CASES = (
         "status: three servers, follower that joined in this term",
         (
             *formation_steps(3),
-            do.Run(1),
+            language.Run(1),
             expect(
-                do.Look(1, ("role", "term", "leader", "vote", "log", "uncommitted", "unapplied", "indexes")),
+                language.Look(1, ("role", "term", "leader", "vote", "log", "uncommitted", "unapplied", "indexes")),
                 "role leader; term 1; leader self; vote self; log [2, 5]; uncommitted 0; unapplied 0; "
                 "indexes s1:2/4 s2:5/4 s3:5/4",
             ),
-            expect(do.Look(1, ("connections", "disconnections")), "connections ->s2 ->s3 <-s2 <-s3; disconnections 0"),
             expect(
-                do.Look(3, ("status", "role", "term", "leader", "vote", "election_reason", "log")),
+                language.Look(1, ("connections", "disconnections")), "connections ->s2 ->s3 <-s2 <-s3; disconnections 0"
+            ),
+            expect(
+                language.Look(3, ("status", "role", "term", "leader", "vote", "election_reason", "log")),
                 "status cluster member; role follower; term 1; leader s1; vote unknown; election_reason None; "
                 "log [2, 5]",
             ),
             expect(
-                do.Look(3, ("connections", "disconnections")), "connections ->0000 ->s2 <-s1 <-s2; disconnections 0"
+                language.Look(3, ("connections", "disconnections")),
+                "connections ->0000 ->s2 <-s1 <-s2; disconnections 0",
             ),
             expect(
-                do.Look(2, ("connections", "disconnections")), "connections ->0000 ->s3 <-s1 <-s3; disconnections 0"
+                language.Look(2, ("connections", "disconnections")),
+                "connections ->0000 ->s3 <-s1 <-s3; disconnections 0",
             ),
         ),
     ),
@@ -55,15 +60,17 @@ CASES = (
         "status: candidate without quorum, point 10",
         (
             *formation_steps(3),
-            do.Kill(2),
-            do.Kill(3),
-            expect(do.Until("disconnected", (1,)), "yes"),
+            language.Kill(2),
+            language.Kill(3),
+            expect(language.Until("disconnected", (1,)), "yes"),
             expect(
-                do.Look(1, ("role", "leader", "vote", "log", "connections", "members", "voted", "election_reason")),
+                language.Look(
+                    1, ("role", "leader", "vote", "log", "connections", "members", "voted", "election_reason")
+                ),
                 "role candidate; leader unknown; vote self; log [2, 5]; connections (->s2) (->s3); members s1 s2 s3; "
                 "voted s1>s1; election_reason timeout",
             ),
-            expect(do.Look(1, ("connected",)), "connected False"),
+            expect(language.Look(1, ("connected",)), "connected False"),
         ),
     ),
     Case(
@@ -71,13 +78,13 @@ CASES = (
         "status: candidate with 2 of 4 votes",
         (
             *formation_steps(4),
-            do.Kill(1),
-            do.Kill(4),
-            expect(do.Until("no leader", (2, 3)), "yes"),
-            do.FailureTest(3, "delay-election"),
-            expect(do.Until("term", (2,), 4, seconds=10), p31="yes", p35="no", newest="no"),
-            expect(do.Until("leads", (2, 3), seconds=2), "no"),
-            expect(do.Look(2, ("members", "leader")), "members s1 s2 s3 s4; leader unknown"),
+            language.Kill(1),
+            language.Kill(4),
+            expect(language.Until("no leader", (2, 3)), "yes"),
+            language.FailureTest(3, "delay-election"),
+            expect(language.Until("term", (2,), 4, seconds=10), p31="yes", p35="no", newest="no"),
+            expect(language.Until("leads", (2, 3), seconds=2), "no"),
+            expect(language.Look(2, ("members", "leader")), "members s1 s2 s3 s4; leader unknown"),
         ),
         end=LASTING,
     ),
@@ -86,15 +93,18 @@ CASES = (
         "status: joining, remotes down",
         (
             *formation_steps(1),
-            do.Kill(1),
-            do.Join(2, (1,)),
+            language.Kill(1),
+            language.Join(2, (1,)),
             expect(
-                do.Look(2, ("status", "cluster_id", "remotes", "role", "term", "leader", "vote", "log", "connections")),
+                language.Look(
+                    2, ("status", "cluster_id", "remotes", "role", "term", "leader", "vote", "log", "connections")
+                ),
                 "status joining cluster; cluster_id unknown; remotes @s1; role follower; term 0; leader unknown; "
                 "vote unknown; log [1, 1]; connections (->0000)",
             ),
             expect(
-                do.Look(2, ("election_timer", "members", "connected")), "election_timer 1000; members; connected False"
+                language.Look(2, ("election_timer", "members", "connected")),
+                "election_timer 1000; members; connected False",
             ),
         ),
     ),
@@ -103,9 +113,9 @@ CASES = (
         "graceful exit",
         (
             *formation_steps(3),
-            do.Exit(1),
-            do.Call("new", "leader", (2, 3)),
-            expect(do.Look("new", ("term", "election_reason")), "term 2; election_reason leadership_transfer"),
+            language.Exit(1),
+            language.Call("new", "leader", (2, 3)),
+            expect(language.Look("new", ("term", "election_reason")), "term 2; election_reason leadership_transfer"),
         ),
         end=LASTING,
     ),
@@ -114,9 +124,9 @@ CASES = (
         "SIGTERM is not a graceful exit; measured on 3.1, 3.5 and 4.0",
         (
             *formation_steps(3),
-            do.Stop(1),
-            do.Call("new", "leader", (2, 3)),
-            expect(do.Look("new", ("election_reason",)), "election_reason timeout"),
+            language.Stop(1),
+            language.Call("new", "leader", (2, 3)),
+            expect(language.Look("new", ("election_reason",)), "election_reason timeout"),
         ),
         end=LASTING,
     ),
@@ -125,14 +135,14 @@ CASES = (
         "status: stalled addition with a queue",
         (
             *formation_steps(3, 4000),
-            do.Partition(((1,), (2, 3))),
-            do.Join(4, (1,)),
-            expect(do.Until("stalled", (1,)), "yes"),
-            do.Join(5, (1,)),
-            expect(do.Until("caught up", (1,)), "yes"),
-            expect(do.Kick(1, 2), "started removal"),
+            language.Partition(((1,), (2, 3))),
+            language.Join(4, (1,)),
+            expect(language.Until("stalled", (1,)), "yes"),
+            language.Join(5, (1,)),
+            expect(language.Until("caught up", (1,)), "yes"),
+            expect(language.Kick(1, 2), "started removal"),
             expect(
-                do.Look(1, ("status", "adding", "removing", "role", "uncommitted", "members")),
+                language.Look(1, ("status", "adding", "removing", "role", "uncommitted", "members")),
                 "status cluster member; adding s5 (adding: caught up); removing; role leader; uncommitted 1; "
                 "members s1 s2 (removing) s3 s4 (adding: committing)",
             ),
@@ -144,13 +154,13 @@ CASES = (
         "status: stalled removal, point 14",
         (
             *formation_steps(3),
-            do.Kill(3),
-            expect(do.Kick(1, 2), "started removal"),
+            language.Kill(3),
+            expect(language.Kick(1, 2), "started removal"),
             expect(
-                do.Look(1, ("status", "removing", "role", "members", "uncommitted")),
+                language.Look(1, ("status", "removing", "role", "members", "uncommitted")),
                 "status cluster member; removing s2 (removing); role leader; members s1 s3; uncommitted 1",
             ),
-            expect(do.Look(2, ("status", "members")), "status cluster member; members s1 s2 s3"),
+            expect(language.Look(2, ("status", "members")), "status cluster member; members s1 s2 s3"),
         ),
         end=LASTING,
     ),
@@ -159,10 +169,12 @@ CASES = (
         "status: leaving",
         (
             *formation_steps(2),
-            do.Kill(2),
-            expect(do.Leave(1), ""),
-            expect(do.Look(1, ("status", "role", "leader")), "status leaving cluster; role follower; leader unknown"),
-            expect(do.Look(1, ("connected",)), "connected False"),
+            language.Kill(2),
+            expect(language.Leave(1), ""),
+            expect(
+                language.Look(1, ("status", "role", "leader")), "status leaving cluster; role follower; leader unknown"
+            ),
+            expect(language.Look(1, ("connected",)), "connected False"),
         ),
         end=LASTING,
     ),
@@ -171,11 +183,11 @@ CASES = (
         "point 14",
         (
             *formation_steps(3, 2000),
-            do.Partition(((1,), (2, 3))),
-            do.Join(4, (1,)),
-            expect(do.Until("stalled", (1,)), "yes"),
-            expect(do.Until("no leader", (1,)), "yes"),
-            expect(do.Look(1, ("members",)), "members s1 s2 s3 s4 (adding: committing)"),
+            language.Partition(((1,), (2, 3))),
+            language.Join(4, (1,)),
+            expect(language.Until("stalled", (1,)), "yes"),
+            expect(language.Until("no leader", (1,)), "yes"),
+            expect(language.Look(1, ("members",)), "members s1 s2 s3 s4 (adding: committing)"),
         ),
         max_runs=200,
         end=LASTING,
@@ -185,15 +197,17 @@ CASES = (
         "measured",
         (
             *formation_steps(2),
-            expect(do.ChangeTimer(1, 50), "error: election timer must be between 100 and 600000, in msec."),
-            expect(do.ChangeTimer(1, 2001), "error: election timer increase should not exceed the current value x 2."),
-            expect(do.ChangeTimer(1, 1000), "change election timer to current value."),
-            expect(do.ChangeTimer(2, 1500), "error: election timer must be changed through leader."),
-            expect(do.ChangeTimer(1, 300), "change of election timer initiated."),
-            expect(do.Until("timer", (1, 2), 300), "yes"),
-            do.Kill(2),
-            expect(do.Until("disconnected", (1,)), "yes"),
-            expect(do.ChangeTimer(1, 500), "error: election timer must be changed through leader."),
+            expect(language.ChangeTimer(1, 50), "error: election timer must be between 100 and 600000, in msec."),
+            expect(
+                language.ChangeTimer(1, 2001), "error: election timer increase should not exceed the current value x 2."
+            ),
+            expect(language.ChangeTimer(1, 1000), "change election timer to current value."),
+            expect(language.ChangeTimer(2, 1500), "error: election timer must be changed through leader."),
+            expect(language.ChangeTimer(1, 300), "change of election timer initiated."),
+            expect(language.Until("timer", (1, 2), 300), "yes"),
+            language.Kill(2),
+            expect(language.Until("disconnected", (1,)), "yes"),
+            expect(language.ChangeTimer(1, 500), "error: election timer must be changed through leader."),
         ),
         end=LASTING,
     ),
@@ -202,12 +216,13 @@ CASES = (
         "measured",
         (
             *formation_steps(2),
-            do.Kill(2),
-            expect(do.ChangeTimer(1, 2000), "change of election timer initiated."),
+            language.Kill(2),
+            expect(language.ChangeTimer(1, 2000), "change of election timer initiated."),
             expect(
-                do.Look(1, ("election_timer", "election_timer_new")), "election_timer 1000; election_timer_new 2000"
+                language.Look(1, ("election_timer", "election_timer_new")),
+                "election_timer 1000; election_timer_new 2000",
             ),
-            expect(do.ChangeTimer(1, 500), "error: election timer change pending."),
+            expect(language.ChangeTimer(1, 500), "error: election timer change pending."),
         ),
         end=LASTING,
     ),
@@ -216,21 +231,21 @@ CASES = (
         "upstream 255",
         (
             *formation_steps(1, 3000),
-            expect(do.Look(1, ("election_timer", "term", "log")), "election_timer 3000; term 2; log [2, 4]"),
-            do.Join(2, (1,)),
-            expect(do.Until("formed", (1, 2)), "yes"),
-            expect(do.Look(2, ("election_timer",)), "election_timer 3000"),
-            do.Write(1, "x"),
-            expect(do.Until("serves", (2,), "x"), "yes"),
-            expect(do.Until("committed", (1, 2)), "yes"),
-            expect(do.Compact(2), ""),
+            expect(language.Look(1, ("election_timer", "term", "log")), "election_timer 3000; term 2; log [2, 4]"),
+            language.Join(2, (1,)),
+            expect(language.Until("formed", (1, 2)), "yes"),
+            expect(language.Look(2, ("election_timer",)), "election_timer 3000"),
+            language.Write(1, "x"),
+            expect(language.Until("serves", (2,), "x"), "yes"),
+            expect(language.Until("committed", (1, 2)), "yes"),
+            expect(language.Compact(2), ""),
             # In two of several hundred runs on a busy 3.1.0, there was one more entry to compact. Its origin is
             # unknown.
-            ignore_reply(do.Compact(2)),
-            expect(do.Compact(2), "error: ovsdb error: not storing a duplicate snapshot"),
-            do.Kill(2),
-            do.Start(2),
-            expect(do.Look(2, ("election_timer",)), "election_timer 3000"),
+            ignore_reply(language.Compact(2)),
+            expect(language.Compact(2), "error: ovsdb error: not storing a duplicate snapshot"),
+            language.Kill(2),
+            language.Start(2),
+            expect(language.Look(2, ("election_timer",)), "election_timer 3000"),
         ),
     ),
 )

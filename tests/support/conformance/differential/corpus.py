@@ -6,8 +6,7 @@ import hashlib
 import json
 from pathlib import Path
 
-from tests.support.conformance.language import Script, to_json
-from tests.support.conformance.language import script as read_script
+from tests.support.conformance.language import Script, script, to_json
 from tests.support.paths import RECORDINGS_DIR
 
 DIRECTORY = RECORDINGS_DIR / "differential"
@@ -18,7 +17,7 @@ def names() -> list[str]:
 
 
 def load(name: str) -> Script:
-    return read_script(json.loads((DIRECTORY / f"{name}.json").read_text(encoding="utf-8"))["script"])
+    return script(json.loads((DIRECTORY / f"{name}.json").read_text(encoding="utf-8"))["script"])
 
 
 def save(script: Script, release: str, reason: str) -> Path:

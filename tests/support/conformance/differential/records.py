@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.conformance.backends.protocol import RaftBackend
-from tests.support.conformance.language import Outcome, Script, View, Views, server_numbers, to_json
-from tests.support.conformance.language import script as read_script
+from tests.support.conformance.language import Outcome, Script, View, Views, script, server_numbers, to_json
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +51,7 @@ def load(path: Path) -> Recording:
     return Recording(
         value["seed"],
         value["release"],
-        read_script(value["script"]),
+        script(value["script"]),
         Outcome(tuple(real["replies"]), _views(real["servers"]), settled),
         {int(number): address for number, address in value["addresses"].items()},
         {int(number): tuple(sids) for number, sids in value["sids"].items()},

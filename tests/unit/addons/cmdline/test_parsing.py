@@ -9,8 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.cmdline import bash_grammar as grammar
-from harness.addons.cmdline import kubectl_options as kubectl
+from harness.addons.cmdline import bash_grammar, kubectl_options
 from tests.support.cli import OLD_NODE, ovnswap
 
 
@@ -18,7 +17,7 @@ from tests.support.cli import OLD_NODE, ovnswap
     "line", ["a | b | c || d", "a | b | c | d && e || f", 'x="$(a | b | c || d)"', "if a | b | c && d; then e; fi"]
 )
 def test_pipeline_binds_tighter_than_and_or_operators(line: str) -> None:
-    nodes, pipes = [grammar.parse(line).root_node], []
+    nodes, pipes = [bash_grammar.parse(line).root_node], []
     while nodes:
         node = nodes.pop()
         nodes += node.children
@@ -50,7 +49,7 @@ def test_pipeline_binds_tighter_than_and_or_operators(line: str) -> None:
 def test_parse_kubectl_arguments_separates_options_from_positionals(
     command_line: str, names: list[str], options: dict[str, str]
 ) -> None:
-    parsed = list(kubectl.parse_kubectl_arguments(command_line.split()))
+    parsed = list(kubectl_options.parse_kubectl_arguments(command_line.split()))
     assert [item for item in parsed if isinstance(item, str)] == names
     assert {item.name: item.value for item in parsed if not isinstance(item, str)} == options
 
@@ -76,7 +75,7 @@ def test_options_with_values_match_real_kubectl() -> None:
     assert {
         name
         for name in options_with_value - optional_value
-        if next(kubectl.parse_kubectl_arguments([f"--{name}", "x"])).value != "x"
+        if next(kubectl_options.parse_kubectl_arguments([f"--{name}", "x"])).value != "x"
     } == set()
 
 

@@ -18,7 +18,7 @@ from harness import executors
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.nodes.containers import Containers, NotRunning
-from harness.addons.lab.shell import interpreter as shell
+from harness.addons.lab.shell import interpreter
 from harness.addons.lab.shell.interpreter import Streams
 from harness.cluster import CENTRAL, Database, backup_file
 from harness.cluster.chassis import delete_command
@@ -147,7 +147,7 @@ def test_unsupported_command_fails_and_is_recorded(inside: CentralShell) -> None
 
 
 def test_infinite_loop_is_aborted(inside: CentralShell, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shell, "MAX_LOOP_ITERATIONS", 50)
+    monkeypatch.setattr(interpreter, "MAX_LOOP_ITERATIONS", 50)
     result = inside.sh("while true; do :; done")
     assert (result.code, result.out) == (2, "")
     assert mentions(result.err, "sh", "loop")

@@ -24,7 +24,7 @@ from harness.addons.model_checker.model import (
     State,
 )
 from harness.addons.model_checker.text import rendered
-from tests.support import reference_model as plain
+from tests.support import reference_model
 from tests.support.messages import mentions, numbers_in
 from tests.support.paths import ROOT
 
@@ -209,14 +209,14 @@ def test_requiring_commit_in_current_term_blocks_counterexample() -> None:
         replay_violation(replace(result, rules=GATED))
 
 
-def send_heartbeat(state_now: plain.State | None, leader: int, server: int) -> plain.State | None:
+def send_heartbeat(state_now: reference_model.State | None, leader: int, server: int) -> reference_model.State | None:
     """Send a heartbeat, because the model assumes that a server knows when an entry that it stores is committed."""
     assert state_now is not None
-    return plain.replicate(
+    return reference_model.replicate(
         state_now,
         leader,
         server,
-        plain.common_prefix_length(state_now.servers[leader].log, state_now.servers[server].log),
+        reference_model.common_prefix_length(state_now.servers[leader].log, state_now.servers[server].log),
     )
 
 
@@ -229,18 +229,18 @@ def test_counterexample_reproduces_in_reference_raft(
     """The reference implementation uses none of the model's state-space reductions."""
     size, spares, changes = members
     result = expect_violation(OVSDB, Bounds(members=size, spares=spares, changes=changes), properties)
-    state_now: plain.State | None = plain.initial_state(size, spares)
+    state_now: reference_model.State | None = reference_model.initial_state(size, spares)
     for action in result.actions:
         assert state_now is not None, f"before {action.text}"
         if action.kind in (MoveKind.ELECT, MoveKind.RIVAL):
-            state_now = plain.elect(state_now, action.server, action.term, action.servers)
+            state_now = reference_model.elect(state_now, action.server, action.term, action.servers)
         elif action.kind is MoveKind.CHANGE:
-            state_now = plain.change(state_now, action.server, frozenset(action.members), gate=False)
+            state_now = reference_model.change(state_now, action.server, frozenset(action.members), gate=False)
         elif action.kind is MoveKind.HAND:
-            state_now = plain.replicate(state_now, action.server, action.servers[0], action.length + 1)
+            state_now = reference_model.replicate(state_now, action.server, action.servers[0], action.length + 1)
         else:
             assert action.kind is MoveKind.COMMIT
-            state_now = plain.commit(state_now, action.server)
+            state_now = reference_model.commit(state_now, action.server)
             for other in action.servers:
                 if other != action.server:
                     state_now = send_heartbeat(state_now, action.server, other)
@@ -293,7 +293,7 @@ def model_logs(model: MembershipModel, state: State) -> LogState:
 def test_reduced_search_reaches_same_logs_as_exhaustive_search(
     members: int, spares: int, terms: int, entries: int, gate: bool
 ) -> None:
-    states = plain.reachable(members, spares, terms, 2, entries, gate=gate)
+    states = reference_model.reachable(members, spares, terms, 2, entries, gate=gate)
     assert not any(reference.broken for reference in states)
     expected = {
         canonical_logs([[*reference.committed], *([*server.log] for server in reference.servers)])

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from harness.addons.pasted.facts import PASTE_ADVICE
-from harness.addons.pasted.logs import _MEANINGS
 from harness.addons.pasted.reader import Text, read_cluster
+from harness.cluster._logs.lines import MEANINGS
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
 from harness.procedures.remedies import diagnose
@@ -66,7 +66,7 @@ def test_log_alone_is_rejected_with_matching_explain_command(log: str, name: str
 
 
 def test_every_log_pattern_is_tested_and_has_catalogue_entry() -> None:
-    assert {name for _, _, name in _MEANINGS} == set(LOGS.values()) <= {condition.id for condition in CATALOGUE}
+    assert {name for _, _, name in MEANINGS} == set(LOGS.values()) <= {condition.id for condition in CATALOGUE}
 
 
 def test_log_pasted_together_with_status_produces_warning() -> None:

@@ -17,7 +17,7 @@ from harness.cluster.raft_status import parse, render
 from harness.errors import BadInput
 from harness.procedures import documented, guarded
 from harness.procedures.steps import KeepPodForLast
-from tests.support.golden import commands as transcript
+from tests.support.golden import commands
 from tests.support.messages import mentions, unresponsive
 from tests.support.paths import TRANSCRIPTS_DIR
 
@@ -30,7 +30,7 @@ ovn-central-6bf58cbc97-crmfp                      1/1     Running   0           
 ovn-central-6bf58cbc97-lxmpl                      1/1     Running   0             21m   172.18.0.4   kube-ovn-control-plane3   <none>           <none>
 """  # noqa: E501
 FLAT_PODS = "\n".join(" ".join(line.split()) for line in PODS.split("\n"))
-DOCUMENTED_COMMANDS = list(transcript("page/remove.txt"))
+DOCUMENTED_COMMANDS = list(commands("page/remove.txt"))
 
 
 def documented_status(name: str) -> str:
@@ -370,7 +370,7 @@ def test_documented_addition_requires_listing_with_new_node() -> None:
         documented.add(read_pasted(TWO_PODS, *statuses).view, OLD_NODE)
     view = read_pasted(TWO_PODS, *statuses, nodes=NODES).view
     steps = documented.add(view, OLD_NODE).steps
-    assert tuple(line for step in steps for line in step.commands(view)) == transcript("page/add.txt")
+    assert tuple(line for step in steps for line in step.commands(view)) == commands("page/add.txt")
 
 
 @pytest.mark.parametrize(

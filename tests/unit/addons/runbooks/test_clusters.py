@@ -11,8 +11,8 @@ import pytest
 
 from harness import executors
 from harness.addons.gate.subject import subjects_from_file
-from harness.addons.runbooks import infer_cluster as clusters
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import infer_cluster as infer_cluster_module
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.lint import lint
 from harness.cluster import Database
 from harness.procedures.steps import Kick, SetEnv
@@ -42,8 +42,8 @@ LISTING = """
 STATUS = "#   b01d (b01d at ssl:[10.20.0.11]:6644) last msg 12 ms ago\n#   77aa (77aa at ssl:[10.20.0.12]:6644)\n"
 
 
-def infer_cluster(text: str, name: str = "a.sh") -> runbook.InferredCluster:
-    (cluster,) = runbook.infer_clusters(text.encode(), name)
+def infer_cluster(text: str, name: str = "a.sh") -> reader.InferredCluster:
+    (cluster,) = reader.infer_clusters(text.encode(), name)
     return cluster
 
 
@@ -100,7 +100,7 @@ def test_lint_checks_hardcoded_addresses_and_ids_against_inferred_cluster() -> N
         cluster = infer_cluster(text)
         with closing(executors.create("sim", cluster.spec)) as lab:
             view = lab.view()
-        (parsed,) = runbook.read_runbook(text.encode(), "a.sh", view, cluster.node)
+        (parsed,) = reader.read_runbook(text.encode(), "a.sh", view, cluster.node)
         assert parsed.unclear == ()
         rules[text] = {finding.rule: finding.seen for finding in lint(parsed, view)}
     assert not {"NODE-IPS", "REPLICAS", "NOT-UNDERSTOOD"} & set(rules[REMOVE_SCRIPT])
@@ -145,7 +145,7 @@ def test_address_assignment_takes_linear_time(tmp_path: Path, monkeypatch: pytes
     counting_module = SimpleNamespace(
         ip_address=lambda address: (parsed.append(address), ipaddress.ip_address(address))[1]
     )
-    monkeypatch.setattr(clusters, "ipaddress", counting_module)
+    monkeypatch.setattr(infer_cluster_module, "ipaddress", counting_module)
     script = tmp_path / "many.sh"
     script.write_text("#!/bin/sh\n" + "".join(f"kubectl label node worker-{n} kube-ovn/role-\n" for n in range(60)))
     assert ovnswap("lint", str(script)).stdout

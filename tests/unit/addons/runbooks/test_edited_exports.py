@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from harness.addons.runbooks.formats import exported_plans as plan_export
+from harness.addons.runbooks.formats import exported_plans
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors import create
@@ -46,8 +46,8 @@ def edit(form: str, old: str, new: str) -> str:
     return before + new + after
 
 
-def read(text: str) -> plan_export.ParsedExport:
-    parsed = plan_export.read_export(text, None)
+def read(text: str) -> exported_plans.ParsedExport:
+    parsed = exported_plans.read_export(text, None)
     assert parsed is not None
     return parsed
 

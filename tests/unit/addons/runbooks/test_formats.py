@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
-from harness.addons.runbooks.formats import markdown as markdown_page
+from harness.addons.runbooks.formats import markdown
 from harness.addons.runbooks.reader import trace_parts
 
 KICK = "kubectl ko sb kick 7c1e"
@@ -85,7 +85,7 @@ IGNORED_FORMS = [
 
 def read(text: str) -> list[str]:
     """Return the kicked server IDs in a document, followed by "?" for each unrecognized line."""
-    entries = trace_parts(markdown_page.parse_runbook_parts(text + "\n"), shell=False)
+    entries = trace_parts(markdown.parse_runbook_parts(text + "\n"), shell=False)
     kicked = [
         entry["id"] for entry in entries if isinstance(entry, RunbookCommand) and entry.verb not in ("status", "list")
     ]
@@ -127,7 +127,7 @@ def test_output_and_prose_are_ignored(form: str, before: str) -> None:
 def test_command_with_several_objects_is_split_per_object(line: str, field: str, expected: list[str]) -> None:
     entries = [
         entry
-        for entry in trace_parts(markdown_page.parse_runbook_parts(f"```\n{line}\n```\n"), shell=False)
+        for entry in trace_parts(markdown.parse_runbook_parts(f"```\n{line}\n```\n"), shell=False)
         if isinstance(entry, RunbookCommand)
     ]
     assert [entry[field] for entry in entries] == expected

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.lint import RULES, LintFinding, lint
 from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
 from harness.errors import BadInput
-from harness.report.plan_markdown import render_runbook as markdown
+from harness.report.plan_markdown import render_runbook
 from tests.support.cli import error_message, error_of, ovnswap
 from tests.support.documented_runbooks import PAGES, build_page
 from tests.support.lint_samples import ADD_RUNBOOK
@@ -51,7 +51,7 @@ BASELINE_RULES = {"KICK-HEALTH"}
 
 
 def lint_text(text: str, view: ClusterView, node: str) -> list[LintFinding]:
-    (parsed,) = runbook.read_runbook(text.encode(), "a.md", view, node)
+    (parsed,) = reader.read_runbook(text.encode(), "a.md", view, node)
     return list(lint(parsed, view))
 
 
@@ -202,7 +202,7 @@ def test_exported_addition_that_restarts_controller_passes_strict_lint(tmp_path:
 @pytest.mark.parametrize("page", PAGES)
 def test_lint_reports_known_hazards_of_documented_procedure(page: str) -> None:
     view = healthy(3, 1).view()
-    removal, _ = runbook.read_runbook(build_page(page).encode(), page, view, C)
+    removal, _ = reader.read_runbook(build_page(page).encode(), page, view, C)
     rules = [finding.rule for finding in lint(removal, view)]
     assert rules == ["NO-BACKUP", "KICK-HEALTH", "SCALE-EARLY", "STALL", "CLIENTS-AT-ONCE"]
 
@@ -210,7 +210,7 @@ def test_lint_reports_known_hazards_of_documented_procedure(page: str) -> None:
 @pytest.mark.parametrize("name", [name for name in plans() if name != "page"])
 def test_exported_guarded_plans_have_no_findings(name: str) -> None:
     view, plan = plans()[name]
-    assert lint_text(markdown(plan, plan.forecast(view), view), view, "") == []
+    assert lint_text(render_runbook(plan, plan.forecast(view), view), view, "") == []
 
 
 @pytest.mark.parametrize(
@@ -229,7 +229,7 @@ def test_windows_encoding_is_reported_for_scripts_only(
     view = healthy(3).view()
     for name, expected in (("a.sh", [(line, True)]), ("page.md", [])):
         content = data(script.removeprefix(b"#!" * (name == "page.md")).split(b"\n"))
-        (parsed,) = runbook.read_runbook(content, name, view, C)
+        (parsed,) = reader.read_runbook(content, name, view, C)
         findings = [
             (finding.line, finding.seen) for finding in lint(parsed, view) if finding.rule == "SAVED-FOR-WINDOWS"
         ]
@@ -274,7 +274,7 @@ def test_health_check_must_cover_every_member(check: str, is_sufficient: bool) -
     checks = "\n".join(check.format(db, name, db=db) for db, name in names.items())
     view = healthy(3).view()
     text = f"#!/bin/bash\n{checks}\nkubectl ko nb kick 172.18.0.5\nkubectl label node {C} kube-ovn/role-\n"
-    (parsed,) = runbook.read_runbook(text.encode(), "a.sh", view, C)
+    (parsed,) = reader.read_runbook(text.encode(), "a.sh", view, C)
     assert parsed.unclear == ()
     assert ("KICK-HEALTH" in {finding.rule for finding in lint(parsed, view)}) is not is_sufficient
 
@@ -284,7 +284,7 @@ def test_repair_is_not_linted_as_removal() -> None:
     view = healthy(3).view()
     other = view.central_pod("kube-ovn-control-plane2")
     assert other is not None
-    (parsed,) = runbook.read_runbook(REPAIR.encode(), "a.md", view, C)
+    (parsed,) = reader.read_runbook(REPAIR.encode(), "a.md", view, C)
     assert (parsed.verb, parsed.unclear, {finding.rule for finding in lint(parsed, view)}) == (
         "repair",
         (),
@@ -349,9 +349,7 @@ kubectl scale deployment ovn-central --replicas={}
 )
 def test_lint_reports_old_files_left_by_recovery(cleanup: str, replicas: int, nodes_with_files: str) -> None:
     view = healthy(3).view()
-    (parsed,) = runbook.read_runbook(
-        RECOVERY.format(cleanup, replicas).encode(), "a.sh", view, "kube-ovn-control-plane"
-    )
+    (parsed,) = reader.read_runbook(RECOVERY.format(cleanup, replicas).encode(), "a.sh", view, "kube-ovn-control-plane")
     messages = {
         finding.seen for finding in lint(parsed, view) if finding.rule == "OLD-FILES" and "nb_db" in finding.seen
     }
@@ -410,7 +408,7 @@ def test_health_check_counts_only_if_its_failure_stops_run() -> None:
         ("a.sh", "\n".join([*checks, *rest]), False),
         ("a.yml", "".join(f"- shell: |\n    {line}\n" for line in [*checks, *rest]), True),
     ):
-        (parsed,) = runbook.read_runbook(text.encode(), name, view, C)
+        (parsed,) = reader.read_runbook(text.encode(), name, view, C)
         assert parsed.unclear == ()
         assert ("KICK-HEALTH" not in {finding.rule for finding in lint(parsed, view)}) is is_sufficient, text
 
@@ -557,5 +555,5 @@ def test_scale_down_must_wait_for_pod_of_departing_node(awaited: str, is_early: 
         f"kubectl wait -n kube-system pod/{pod} --for=condition=Ready=false --timeout=180s\n"
         "kubectl scale deployment -n kube-system ovn-central --replicas=2\n"
     )
-    (parsed,) = runbook.read_runbook(text.encode(), "a.sh", view, "kube-ovn-control-plane3")
+    (parsed,) = reader.read_runbook(text.encode(), "a.sh", view, "kube-ovn-control-plane3")
     assert any(finding.rule == "SCALE-EARLY" for finding in lint(parsed, view)) is is_early

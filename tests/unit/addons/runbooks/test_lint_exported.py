@@ -11,7 +11,7 @@ from functools import cache
 import pytest
 
 from harness.addons.gate.subject import plan_to_runbook
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.lint import lint
 from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
@@ -21,7 +21,7 @@ from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import PauseRollout
-from harness.report.plan_markdown import render_runbook as markdown
+from harness.report.plan_markdown import render_runbook
 
 OLD_NODE, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 REQUESTS = {
@@ -97,13 +97,13 @@ def test_unmodified_guarded_plans_have_no_findings(verb: str) -> None:
 def test_lint_reports_section_deleted_from_export(first_release: bool) -> None:
     """Exports from early releases do not record their original list of steps."""
     exported, view = plan_and_view("remove")
-    document = markdown(exported, exported.forecast(view), view)
+    document = render_runbook(exported, exported.forecast(view), view)
     if first_release:
         document = re.sub(r', "steps": \[.*\](?=, "verb")', "", document)
     assert ('"steps":' in document) is not first_release
 
     def findings(text: str) -> list[tuple[str, str]]:
-        runbooks = runbook.read_runbook(text.encode(), "plan.md", view)
+        runbooks = reader.read_runbook(text.encode(), "plan.md", view)
         return [(finding.rule, finding.seen) for parsed in runbooks for finding in lint(parsed, view)]
 
     assert findings(document) == []

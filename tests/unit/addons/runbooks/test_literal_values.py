@@ -15,7 +15,7 @@ from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failu
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.stages import partition_clusters
 from harness.addons.gate.subject import subjects_from_file
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution.script_run import INTERPRETED
 from harness.addons.runbooks.lint import ERROR, lint
 from harness.cluster.problem_tags import ProblemKind
@@ -63,10 +63,10 @@ def test_every_sample_runbook_has_expected_errors() -> None:
 @pytest.mark.parametrize("name", EXPECTED_ERRORS)
 def test_lint_reports_exactly_expected_errors(name: str) -> None:
     data = (RUNBOOKS / name).read_bytes()
-    (cluster,) = runbook.infer_clusters(data, name)
+    (cluster,) = reader.infer_clusters(data, name)
     with closing(executors.create("sim", cluster.spec)) as lab:
         view = lab.view()
-    (parsed,) = runbook.read_runbook(data, name, view, cluster.node, lab=True)
+    (parsed,) = reader.read_runbook(data, name, view, cluster.node, lab=True)
     findings = lint(parsed, view)
     assert {finding.rule for finding in findings if finding.level == ERROR} == EXPECTED_ERRORS[name]
     warnings = {"chart-after.sh": {"CHART-LATER", "ROLLOUT-UNAWAITED"}, "applied.md": {"NOT-TRIED"}}

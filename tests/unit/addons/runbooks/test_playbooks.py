@@ -7,9 +7,9 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
-from harness.addons.runbooks.formats import markdown as markdown_page
+from harness.addons.runbooks.formats import markdown
 from harness.addons.runbooks.lint import lint
 from harness.addons.runbooks.reader import trace_parts
 from harness.procedures import steps
@@ -47,12 +47,12 @@ REMOVE_PLAYBOOK = """\
 """
 
 
-def lint_playbook(text: str, name: str = "out.yml") -> tuple[runbook.Runbook, dict[str, list[int]]]:
+def lint_playbook(text: str, name: str = "out.yml") -> tuple[reader.Runbook, dict[str, list[int]]]:
     """Lint a playbook on its inferred cluster. Return the parsed runbook and the lines reported by each rule."""
-    (cluster,) = runbook.infer_clusters(text.encode(), name)
+    (cluster,) = reader.infer_clusters(text.encode(), name)
     with closing(executors.create("sim", cluster.spec)) as lab:
         view = lab.view()
-    (parsed,) = runbook.read_runbook(text.encode(), name, view, cluster.node, lab=True)
+    (parsed,) = reader.read_runbook(text.encode(), name, view, cluster.node, lab=True)
     rules: dict[str, list[int]] = {}
     for entry in lint(parsed, view):
         rules.setdefault(entry.rule, []).append(entry.line)
@@ -105,7 +105,7 @@ def test_lint_reports_unconfirmed_kick_if_ansible_status_task_lacks_until() -> N
 
 def command_verbs(text: str) -> list[str]:
     """Return the verb of each command, or "?" if it is unrecognized."""
-    entries = trace_parts(markdown_page.parse_runbook_parts(text), shell=False)
+    entries = trace_parts(markdown.parse_runbook_parts(text), shell=False)
     return [
         entry.verb if isinstance(entry, RunbookCommand) else "?"
         for entry in entries

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
 from harness.addons.runbooks.formats.source_file import SourceCommand
 from harness.addons.runbooks.lint import lint
@@ -14,7 +14,7 @@ from harness.addons.runbooks.reader import trace_parts
 from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
 from harness.procedures import documented, steps
-from harness.report.plan_markdown import render_runbook as markdown
+from harness.report.plan_markdown import render_runbook
 from harness.util.quoting import restrict_to_node
 from tests.support.documented_runbooks import PAGES, build_page
 from tests.support.messages import mentions
@@ -23,13 +23,13 @@ from tests.support.runbook_samples import SCRIPT, A, B, C, D, plans
 from tests.support.views import healthy
 
 
-def read_single(text: str, view: ClusterView, node: str = C, name: str = "a.sh") -> runbook.Runbook:
-    runbooks = runbook.read_runbook(text.encode(), name, view, node)
+def read_single(text: str, view: ClusterView, node: str = C, name: str = "a.sh") -> reader.Runbook:
+    runbooks = reader.read_runbook(text.encode(), name, view, node)
     assert len(runbooks) == 1
     return runbooks[0]
 
 
-def steps_of(parsed: runbook.Runbook) -> list[steps.Step]:
+def steps_of(parsed: reader.Runbook) -> list[steps.Step]:
     return [entry.step for entry in parsed.steps]
 
 
@@ -41,7 +41,7 @@ def steps_of(parsed: runbook.Runbook) -> list[steps.Step]:
 @pytest.mark.parametrize("node", [A, B, C])
 def test_documented_removal_is_converted_to_documented_steps(page: str, members: int, node: str) -> None:
     view = healthy(members, 1).view()
-    removal, _ = runbook.read_runbook(build_page(page).encode(), page, view, node)
+    removal, _ = reader.read_runbook(build_page(page).encode(), page, view, node)
     assert removal.unclear == ()
     assert steps_of(removal) == list(documented.remove(view, node).steps)
 
@@ -51,7 +51,7 @@ def test_documented_removal_is_converted_to_documented_steps(page: str, members:
 def test_documented_addition_is_converted_to_documented_steps(page: str, members: int) -> None:
     view = healthy(members, 1).view()
     new_node = view.nodes[-1].name
-    _, addition = runbook.read_runbook(build_page(page).encode(), page, view, new_node)
+    _, addition = reader.read_runbook(build_page(page).encode(), page, view, new_node)
     assert (addition.verb, addition.unclear) == ("add", ())
     assert steps_of(addition) == list(documented.add(view, new_node).steps)
 
@@ -98,7 +98,7 @@ EXPECTED_STEPS = {
 def test_handwritten_runbook_is_converted_to_expected_steps(name: str) -> None:
     view = healthy(3, 1).view()
     node = D if name == "retries.sh" else C
-    (parsed,) = runbook.read_runbook((RUNBOOKS_DIR / name).read_bytes(), name, view, node)
+    (parsed,) = reader.read_runbook((RUNBOOKS_DIR / name).read_bytes(), name, view, node)
     assert parsed.unclear == ()
     assert " ".join(type(step).__name__ for step in steps_of(parsed)) == EXPECTED_STEPS[name]
     target = view.node(node)
@@ -120,7 +120,7 @@ def test_saved_html_page_is_parsed_from_visible_text() -> None:
         f"</code></pre></div> <p>Then:</p> {block}kubectl<span class=w> </span>ko nb kick 10.20.0.13\n"
         f"kubectl label node pool-3 kube-ovn/role-\n</code></pre></div> <script>{'x' * 9000}</script>"
     )
-    (cluster,) = runbook.infer_clusters(document.encode(), "a.html")
+    (cluster,) = reader.infer_clusters(document.encode(), "a.html")
     assert (cluster.node, cluster.spec.node_names()) == ("pool-3", ("pool-1", "pool-2", "pool-3"))
     parsed = read_single(document, healthy(3).view(), C, "a.html")
     assert parsed.unclear == ()
@@ -133,12 +133,12 @@ def test_saved_html_page_is_parsed_from_visible_text() -> None:
 
 def test_menu_script_has_one_procedure_per_choice() -> None:
     data = (RUNBOOKS_DIR / "menu.sh").read_bytes()
-    removal, addition = runbook.read_runbook(data, "menu.sh", healthy(3, 1).view(), D)
+    removal, addition = reader.read_runbook(data, "menu.sh", healthy(3, 1).view(), D)
     assert [(parsed.verb, parsed.unclear, len(parsed.steps)) for parsed in (removal, addition)] == [
         ("remove", (), 6),
         ("add", (), 2),
     ]
-    assert [verb for verb, _ in runbook.list_procedures(data, "menu.sh", "kube-ovn/role")] == ["remove", "add"]
+    assert [verb for verb, _ in reader.list_procedures(data, "menu.sh", "kube-ovn/role")] == ["remove", "add"]
 
 
 DOCUMENT_CASES = [
@@ -471,7 +471,7 @@ INVALID_INPUTS = {
 @pytest.mark.parametrize(("data", "pattern"), INVALID_INPUTS.values(), ids=INVALID_INPUTS)
 def test_invalid_input_raises_single_line_error(data: bytes, pattern: str) -> None:
     with pytest.raises(BadInput, match=pattern) as caught:
-        runbook.read_runbook(data, "x.md", healthy(3).view())
+        reader.read_runbook(data, "x.md", healthy(3).view())
     assert "\n" not in str(caught.value)
 
 
@@ -481,23 +481,23 @@ def test_invalid_input_raises_single_line_error(data: bytes, pattern: str) -> No
 @pytest.mark.parametrize("name", plans())
 def test_exported_plan_round_trips(name: str) -> None:
     view, plan = plans()[name]
-    text = markdown(plan, plan.forecast(view), view)
+    text = render_runbook(plan, plan.forecast(view), view)
     parsed = read_single(text, view, "", "a.md")
     restored = parsed.plan()
     assert (restored.digest, restored.steps) == (plan.digest, plan.steps)
     with_notes = replace(restored, notes=plan.notes, checks=plan.checks)
-    assert markdown(with_notes, with_notes.forecast(view), view) == text
+    assert render_runbook(with_notes, with_notes.forecast(view), view) == text
 
 
 def test_trailing_whitespace_does_not_change_exported_plan() -> None:
     view, plan = plans()["remove"]
-    text = markdown(plan, plan.forecast(view), view).replace("\n", " \n")
+    text = render_runbook(plan, plan.forecast(view), view).replace("\n", " \n")
     assert read_single(text, view, "", "a.md").plan().digest == plan.digest
 
 
 def test_deleting_section_from_export_removes_its_step() -> None:
     view, plan = plans()["remove"]
-    text = markdown(plan, plan.forecast(view), view)
+    text = render_runbook(plan, plan.forecast(view), view)
     start, end = text.index("## 5. "), text.index("## 6. ")
     parsed = read_single(text[:start] + text[end:], view, "", "a.md")
     assert steps_of(parsed) == [step for number, step in enumerate(plan.steps, 1) if number != 5]
@@ -517,7 +517,7 @@ def test_deleting_section_from_export_removes_its_step() -> None:
 )
 def test_edited_export_is_read_from_its_commands(old: str, new: str, outcome: str) -> None:
     view, plan = plans()["remove"]
-    text = markdown(plan, plan.forecast(view), view)
+    text = render_runbook(plan, plan.forecast(view), view)
     assert old in text
     parsed = read_single(text.replace(old, new, 1), view, "", "a.md")
     is_same = tuple(steps_of(parsed)) == plan.steps
@@ -526,7 +526,7 @@ def test_edited_export_is_read_from_its_commands(old: str, new: str, outcome: st
 
 def test_truncated_export_is_not_read_as_complete_plan() -> None:
     view, plan = plans()["remove"]
-    lines = markdown(plan, plan.forecast(view), view).splitlines(keepends=True)
+    lines = render_runbook(plan, plan.forecast(view), view).splitlines(keepends=True)
     plan_line = next(number for number, line in enumerate(lines, 1) if line.startswith("<!-- ovnswap plan"))
     for end in (plan_line, plan_line + 2, plan_line + 10, len(lines) // 2):
         parsed = read_single("".join(lines[:end]), view, "", "a.md")
@@ -585,7 +585,7 @@ def test_addresses_are_inferred_from_prose_output_and_variables(
     name: str, text: str, members: list[str], others: list[str]
 ) -> None:
     """The order matters, because the first address in NODE_IPS bootstraps a new cluster."""
-    (cluster,) = runbook.infer_clusters(text.encode(), name)
+    (cluster,) = reader.infer_clusters(text.encode(), name)
     assert [" ".join(pair) for pair in cluster.spec.nodes] == [*members, *others]
 
 
@@ -596,5 +596,5 @@ def test_helm_upgrade_with_master_nodes_replaces_manual_steps() -> None:
     rules = {"NO-SCALE", "NODE-IPS", "CLIENTS-FORGOTTEN"}
     for option, missing in (("", rules), (' --set MASTER_NODES="172.18.0.3\\,172.18.0.4"', set())):
         upgrade = f"helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system --reuse-values{option}\n"
-        (parsed,) = runbook.read_runbook((text + upgrade * bool(option)).encode(), "out.sh", healthy(3).view(), C)
+        (parsed,) = reader.read_runbook((text + upgrade * bool(option)).encode(), "out.sh", healthy(3).view(), C)
         assert {finding.rule for finding in lint(parsed, healthy(3).view())} & rules == missing

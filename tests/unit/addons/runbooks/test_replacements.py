@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.infer_cluster import MentionedNodes
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled
@@ -37,12 +37,12 @@ def lint_errors(tmp_path, text, *options):
 @pytest.mark.parametrize("options", [(), ("--verb", "replace"), ("--verb", "all"), ("--members", "5")])
 def test_replacement_is_one_procedure_without_scaling(tmp_path, options):
     assert lint_errors(tmp_path, REPLACE, *options) == []
-    (cluster,) = runbook.infer_clusters(REPLACE.encode(), "a.md")
+    (cluster,) = reader.infer_clusters(REPLACE.encode(), "a.md")
     assert (cluster.verb, cluster.node, cluster.spec.nodes[3]) == ("replace", "sh-m3", ("sh-m4", "10.12.0.14"))
 
 
 def test_verb_option_splits_replacement_into_remove_and_add():
-    assert [entry.verb for entry in runbook.infer_clusters(REPLACE.encode(), "a.md", "add")] == ["remove", "add"]
+    assert [entry.verb for entry in reader.infer_clusters(REPLACE.encode(), "a.md", "add")] == ["remove", "add"]
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_rollback_section_is_not_treated_as_second_procedure(tmp_path):
     rollback = "\n## 5. 回滚\n\n### 标签\n\n```\n# 恢复\nkubectl label node sh-m3 kube-ovn/role=master\n```\n"
     assert lint_errors(tmp_path, REPLACE + rollback) == []
     assert any("page.md:61: " in note for note in labeled(ovnswap("lint", str(tmp_path / "page.md")).stderr, "note"))
-    assert [entry.verb for entry in runbook.infer_clusters(rollback.encode(), "a.md")] == ["add"]
+    assert [entry.verb for entry in reader.infer_clusters(rollback.encode(), "a.md")] == ["add"]
     assert lint_errors(tmp_path, f"{REPLACE}{rollback}## 6. 清理\n\n    ssh sh-m1 rm -rf /etc/origin/ovn\n")
 
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.gate import script_campaign as as_is
+from harness.addons.gate import script_campaign
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
-from harness.addons.lab.sandbox import bubblewrap as sandbox
+from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
 from harness.cluster.client_history import History
@@ -61,8 +61,8 @@ def scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     before = signal.signal(
         signal.SIGINT, signal.default_int_handler
     )  # The parent shell may have set SIGINT to be ignored.
-    monkeypatch.setattr(sandbox, "require_sandbox", lambda: None)
-    monkeypatch.setattr(as_is, "run_script", run)
+    monkeypatch.setattr(bubblewrap, "require_sandbox", lambda: None)
+    monkeypatch.setattr(script_campaign, "run_script", run)
     monkeypatch.setattr(
         os, "cpu_count", lambda: 1
     )  # With more CPUs, worker processes would run the scripts without the stub.
@@ -100,17 +100,20 @@ def test_nonzero_exit_code_counts_as_failure_only_if_no_fault_was_injected() -> 
 
 def test_killed_run_is_reported_without_affecting_other_runs() -> None:
     lost, done = (PlannedFault(1, Position.BEFORE, name, "a") for name in ("crash", "pause"))
-    results = as_is.ScriptResults(make_run(), ((done, make_run(has_fault=True)),), 9, 1.0, lost=(lost,))
-    lines = as_is.format_script_results("x.sh", results)
+    results = script_campaign.ScriptResults(make_run(), ((done, make_run(has_fault=True)),), 9, 1.0, lost=(lost,))
+    lines = script_campaign.format_script_results("x.sh", results)
     assert (results.exit_code, lines[0].split(":")[0]) == (0, "passed")
     assert [line for line in lines if line.startswith("LOST:    --at 1:before:crash@a: ")]
-    assert as_is.script_results_data("x.sh", results)["lost"] == [str(lost)]
-    only_lost = as_is.ScriptResults(make_run(), (), 9, 1.0, lost=(lost,))
-    assert (only_lost.exit_code, "--time-budget" in str(as_is.format_script_results("x.sh", only_lost))) == (7, False)
+    assert script_campaign.script_results_data("x.sh", results)["lost"] == [str(lost)]
+    only_lost = script_campaign.ScriptResults(make_run(), (), 9, 1.0, lost=(lost,))
+    assert (only_lost.exit_code, "--time-budget" in str(script_campaign.format_script_results("x.sh", only_lost))) == (
+        7,
+        False,
+    )
 
 
 @pytest.mark.sampled("faults of scripts", 4)
-@pytest.mark.parametrize("name", as_is.FAULTS)
+@pytest.mark.parametrize("name", script_campaign.FAULTS)
 def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
     """Otherwise a script would be blamed for damage that the fault alone causes."""
     cluster = executors.create("sim", ClusterSpec())
@@ -131,22 +134,22 @@ def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
 def test_default_runs_skip_changes_only_in_long_script(
     monkeypatch: pytest.MonkeyPatch, fault_count: int, changes: int
 ) -> None:
-    monkeypatch.setattr(as_is, "FAULTS", as_is.FAULTS[:fault_count])
-    faults = as_is.enumerate_script_faults(ClusterSpec(), changes, seed=fault_count)
-    covered = {fault.step for fault in faults[: as_is.DEFAULT_FAULT_RUNS]}
+    monkeypatch.setattr(script_campaign, "FAULTS", script_campaign.FAULTS[:fault_count])
+    faults = script_campaign.enumerate_script_faults(ClusterSpec(), changes, seed=fault_count)
+    covered = {fault.step for fault in faults[: script_campaign.DEFAULT_FAULT_RUNS]}
     assert covered >= {0, 1}
     assert len(covered - {0}) == min(changes, 10)
 
 
 def test_default_runs_cover_every_change_and_many_fault_types() -> None:
-    faults = as_is.enumerate_script_faults(ClusterSpec(), 6, seed=None)
-    assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(as_is.FAULTS) * 3 + (1 + 6 * 2)
-    first = faults[: as_is.DEFAULT_FAULT_RUNS]
+    faults = script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=None)
+    assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(script_campaign.FAULTS) * 3 + (1 + 6 * 2)
+    first = faults[: script_campaign.DEFAULT_FAULT_RUNS]
     assert {fault.step for fault in first} == set(range(7))
     assert len({fault.trouble for fault in first}) > 8
-    assert as_is.enumerate_script_faults(ClusterSpec(), 6, seed=1) not in (
+    assert script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=1) not in (
         faults,
-        as_is.enumerate_script_faults(ClusterSpec(), 6, seed=2),
+        script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=2),
     )
 
 

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.runbooks import reader as runbook
+from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE, find_named_hosts
 from harness.addons.runbooks.lint import lint
 from tests.support.messages import mentions
@@ -34,10 +34,10 @@ rm -rf ovn
 
 def wrong_node_removals(text: str) -> set[tuple[int, str]]:
     """Return the line and node of each command that deletes files on a remaining member."""
-    (cluster,) = runbook.infer_clusters(text.encode(), "out.md")
+    (cluster,) = reader.infer_clusters(text.encode(), "out.md")
     with closing(executors.create("sim", cluster.spec)) as lab:
         view = lab.view()
-    (parsed,) = runbook.read_runbook(text.encode(), "out.md", view, cluster.node, lab=True)
+    (parsed,) = reader.read_runbook(text.encode(), "out.md", view, cluster.node, lab=True)
     assert parsed.unclear == ()
     findings = [finding for finding in lint(parsed, view) if finding.rule == "FILES-WRONG-NODE"]
     members = [node.name for node in view.nodes if node.name != cluster.node]

@@ -8,11 +8,10 @@ from types import ModuleType
 
 import pytest
 
-from harness.cli import suggestions as same_cluster
+from harness.cli import suggestions
 from harness.cli.embedded_commands import find_commands
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures.diagnosis import CATALOGUE, Condition, conditions
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import CATALOGUE, Condition, advice_commands, conditions
 from harness.procedures.remedies import diagnose
 from tests.support.diagnosis_cases import (
     NB,
@@ -78,9 +77,9 @@ def test_destructive_advice_never_targets_leader(name: str) -> None:
 @pytest.mark.parametrize("node", ["172.18.0.9", "nowhere"])
 def test_kubectl_command_is_not_mistaken_for_ovnswap_command(node: str) -> None:
     """The node has no known pod, so the command looks it up. Cluster arguments must not be appended to it."""
-    command = kubectl.query_status(healthy(3).view(), NB, node)
+    command = advice_commands.query_status(healthy(3).view(), NB, node)
     assert "--field-selector" in command
-    assert same_cluster.add_cluster_arguments(command) == command
+    assert suggestions.add_cluster_arguments(command) == command
     assert not list(find_commands(command))
 
 

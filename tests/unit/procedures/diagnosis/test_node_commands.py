@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Database
-from harness.procedures.diagnosis import advice_commands as kubectl
+from harness.procedures.diagnosis import advice_commands
 from harness.util.quoting import restrict_to_node
 from tests.support.diagnosis_cases import A, B, C
 from tests.support.messages import mentions
@@ -26,7 +26,7 @@ echo "    inet $4/16 scope global eth0"
 def test_command_to_rename_database_files_is_preceded_by_comment_naming_node() -> None:
     cluster = healthy(3)
     cluster.put_pod(cluster.pod_on(B).name, ready=False, reason="CrashLoopBackOff")
-    head, command = kubectl.set_files_aside(cluster.view(), Database.NB, B)
+    head, command = advice_commands.set_files_aside(cluster.view(), Database.NB, B)
     assert head.startswith("# ")
     assert mentions(head, "nb", B)
     assert '"$(ip addr show to 172.18.0.4)"' in command

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.cluster import kube_ovn_releases as releases
+from harness.cluster import kube_ovn_releases
 from harness.cluster.spec import TODAY
 from harness.executors.kind import _download
 from harness.procedures import guarded
@@ -23,8 +23,11 @@ def list_warnings(cluster: Cluster) -> list[str]:
     return [f"{check.seen} {check.why}" for check in warnings]
 
 
-NEXT_PATCHES = [f"v1.{minor}.{patch + 1}" for minor, patch in map(releases.parse_release, releases.NEWEST_KUBE_OVN)]
-NEXT_MINOR = f"v1.{releases.parse_release(releases.NEWEST_KUBE_OVN[-1])[0] + 1}.0"
+NEXT_PATCHES = [
+    f"v1.{minor}.{patch + 1}"
+    for minor, patch in map(kube_ovn_releases.parse_release, kube_ovn_releases.NEWEST_KUBE_OVN)
+]
+NEXT_MINOR = f"v1.{kube_ovn_releases.parse_release(kube_ovn_releases.NEWEST_KUBE_OVN[-1])[0] + 1}.0"
 
 
 @pytest.mark.parametrize("release", ["v1.9.30", *NEXT_PATCHES[1:], NEXT_MINOR, "v2.0.0"])
@@ -33,27 +36,27 @@ def test_unexamined_kube_ovn_release_causes_warning(release: str) -> None:
     warnings = list_warnings(healthy(3, 1).kube_ovn(release))
     (warning,) = [text for text in warnings if "kube-ovn-controller" not in text]
     assert release in warning
-    assert any(newest in warning for newest in releases.NEWEST_KUBE_OVN)
+    assert any(newest in warning for newest in kube_ovn_releases.NEWEST_KUBE_OVN)
 
 
 def test_newer_kubernetes_release_causes_warning() -> None:
-    major, minor = releases.NEWEST_KUBERNETES
+    major, minor = kube_ovn_releases.NEWEST_KUBERNETES
     (warning,) = list_warnings(healthy(3, 1).kubernetes(major, minor + 1))
     assert f"{major}.{minor + 1}" in warning
 
 
-@pytest.mark.parametrize("release", ["v1.12.35", *releases.NEWEST_KUBE_OVN])
+@pytest.mark.parametrize("release", ["v1.12.35", *kube_ovn_releases.NEWEST_KUBE_OVN])
 def test_examined_releases_cause_no_warning(release: str) -> None:
-    assert list_warnings(healthy(3, 1).kube_ovn(release).kubernetes(*releases.NEWEST_KUBERNETES)) == []
+    assert list_warnings(healthy(3, 1).kube_ovn(release).kubernetes(*kube_ovn_releases.NEWEST_KUBERNETES)) == []
 
 
 def test_default_clusters_run_examined_kubernetes() -> None:
-    assert max(TODAY.kubernetes, _download.DEFAULT_KUBERNETES[_download.VERSION]) <= releases.NEWEST_KUBERNETES
+    assert max(TODAY.kubernetes, _download.DEFAULT_KUBERNETES[_download.VERSION]) <= kube_ovn_releases.NEWEST_KUBERNETES
 
 
 def test_manual_names_newest_examined_releases() -> None:
     text = (ROOT / "docs" / "explanation" / "design.md").read_text("utf-8")
-    newest = (releases.NEWEST_KUBE_OVN[-1], "{}.{}".format(*releases.NEWEST_KUBERNETES))
+    newest = (kube_ovn_releases.NEWEST_KUBE_OVN[-1], "{}.{}".format(*kube_ovn_releases.NEWEST_KUBERNETES))
     assert [release for release in newest if release not in text] == []
 
 
