@@ -158,6 +158,13 @@ def test_timeout_rolls_back_in_cluster_namespace(tmp_path: Path, way: str, prefi
     assert ",".join(ADDRESSES[:3]) in run.output
 
 
+def test_wait_ends_if_deadline_is_between_clock_ticks(tmp_path: Path) -> None:
+    """The simulator's clock counts microseconds, so it cannot advance by the last part of this timeout."""
+    run = run_script(Path(write(tmp_path, f"{REORDER} --wait --timeout 3.0000001s")), SPEC, way=INTERPRETED)
+    assert run.code == 1
+    assert "context deadline exceeded" in run.output
+
+
 @pytest.mark.parametrize(
     ("name", "values", "options", "code"),
     [

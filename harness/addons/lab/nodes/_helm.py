@@ -122,9 +122,11 @@ class HelmRelease:
     async def _wait_until_ready(self, wait: Wait) -> bool:
         deadline = self._cluster.now() + wait.timeout
         while not self._are_workloads_ready(wait):
-            if (remaining := deadline - self._cluster.now()) <= 0:
-                return False
-            await self._sleep(min(POLL_SECONDS, remaining))
+            remaining = deadline - self._cluster.now()
+            await self._sleep(max(0.0, min(POLL_SECONDS, remaining)))
+            # Do not compare the clock with the deadline again, because rounding can leave it just short forever.
+            if remaining <= POLL_SECONDS:
+                return self._are_workloads_ready(wait)
         return True
 
     def _are_workloads_ready(self, wait: Wait) -> bool:

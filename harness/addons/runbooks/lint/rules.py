@@ -161,7 +161,8 @@ def untried_line_findings(name: str, commands: Iterable[UnsimulatedCommand]) -> 
         )
         if command.why == UNKNOWN_HOST:
             fix = f"name the node in the text directly above the command, or write: ssh NODE {command.text[:80]}"
-        yield build_line_finding(NOT_TRIED, name, command.line, command.text[:160], fix, command.why)
+        text = command.text if len(command.text) <= 160 else f"{command.text[:157]}..."
+        yield build_line_finding(NOT_TRIED, name, command.line, text, fix, command.why)
 
 
 def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, reason: str = "") -> LintFinding:
