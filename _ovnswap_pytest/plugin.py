@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from _ovnswap_pytest import _step_times, kind_options, project
+from _ovnswap_pytest import kind_options, project, step_times
 
 if TYPE_CHECKING:
     from harness.cluster.client_history import History
@@ -302,9 +302,9 @@ def _time_steps(item: pytest.Item) -> Iterator[None]:
         return
     from harness import kind_session
 
-    timer = _step_times.StepTimer(kind_session.get_progress_reporter(item.config))
+    timer = step_times.StepTimer(kind_session.get_progress_reporter(item.config))
     try:
-        with _step_times.use_timer(timer):
+        with step_times.use_timer(timer):
             yield
     finally:
         if timer.steps:
@@ -435,7 +435,7 @@ def _write_timeline(item: pytest.Item, report: pytest.TestReport) -> Path | None
     directory, log = item.config.stash[OPTIONS_KEY].report, item.stash.get(RUN_LOG, None)
     if directory is None or log is None or log.build_timeline is None:
         return None
-    from harness.report._scenario_page import render_scenario_page  # Imported lazily because it is slow to load.
+    from harness.report.scenario_page import render_scenario_page  # Imported lazily because it is slow to load.
 
     html = render_scenario_page(item.nodeid, _report_reason(report), replay_line(item), log.build_timeline())
     directory.mkdir(parents=True, exist_ok=True)
@@ -535,9 +535,9 @@ class BackendTally:
         if not (self._shows_summary or deselected):
             return
         from harness import kind_session
-        from harness.report._tested_releases import format_releases
         from harness.report.pytest_summary import summary_line
         from harness.report.scenario_summary import format_summary
+        from harness.report.tested_releases import format_releases
 
         for title, lines in format_summary(self._run_log).items():
             terminalreporter.write_sep("-", title)

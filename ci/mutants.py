@@ -19,8 +19,8 @@ from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
 from harness.addons.gate.corpus_stage import load_corpus
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
-from harness.addons.gate.mutation._subjects import is_step_code_mutation
 from harness.addons.gate.mutation.clusters import mutant_clusters
+from harness.addons.gate.mutation.subjects import is_step_code_mutation
 from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.rehearsal.faults.catalogue import FAULTS
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from harness.operations.result import ChangeResult, ResultKind
     from harness.operations.settings import RunSettings
     from harness.operations.stop_control import StopConditions
-    from harness.procedures._custom.resumable import resumable
+    from harness.procedures.custom.resumable import resumable
     from harness.procedures.plan import Plan
     from harness.procedures.plan_file import plan_from_text
     from harness.procedures.remedies import diagnose
@@ -132,7 +132,7 @@ _DEFINING_MODULES = {
     "plan_from_text": "harness.procedures.plan_file",
     "read_cluster": "harness.addons.pasted.reader",
     "rehearse": "harness.rehearsal.campaign",
-    "resumable": "harness.procedures._custom.resumable",
+    "resumable": "harness.procedures.custom.resumable",
     "resume_change": "harness.operations.changes",
     "run": "harness.runner",
 }

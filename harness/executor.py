@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from harness.cluster import ClusterView, Database, Node, NodeFiles, Report, RolloutStatus
-    from harness.cluster._ports.owners import OwnerResource
     from harness.cluster.client_history import Client
     from harness.cluster.faults import Fault, FaultKind, FaultPlan
+    from harness.cluster.ports.owners import OwnerResource
     from harness.cluster.raft_events import RaftEvent
     from harness.cluster.recording import RecordedMessage
 

@@ -83,11 +83,11 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
     options still apply, except that LAB_NAME replaces ``--cluster-name``. If the cluster cannot be created, the whole
     session ends.
     """
-    from harness.executors.kind import _cluster, lab_script
+    from harness.executors.kind import lab_script, lifecycle
 
     option = functools.partial(config.getoption, default=None)
     report = get_progress_reporter(config)
-    settings = _cluster.ClusterSettings(
+    settings = lifecycle.ClusterSettings(
         keep=bool(option("keep_cluster") or option("ovn_keep")),
         kubeconfig=option("kubeconfig"),
         kubectl=option("kind_kubectl_bin"),
@@ -98,14 +98,14 @@ def provide_cluster(config: pytest.Config) -> Iterator[Any]:
     with ExitStack() as stack:
         try:
             lab_script.lab_directory()  # Validate LAB_NAME and LAB_DIR first.
-            control_planes = _cluster.choose_control_planes(report)
+            control_planes = lifecycle.choose_control_planes(report)
             chosen = _choose_installation(config)
             report(f"using {chosen}")
             settings = replace(settings, chart_version=chosen.version)
-            is_requested = bool(os.environ.get(_cluster.CONTROL_PLANES_VARIABLE))
+            is_requested = bool(os.environ.get(lifecycle.CONTROL_PLANES_VARIABLE))
             if control_planes == 1 and not is_requested:
-                stack.enter_context(_cluster.set_variables({_PROTECT_VARIABLE: "1"}))
-            cluster = stack.enter_context(_cluster.provide(settings, control_planes, report))
+                stack.enter_context(lifecycle.set_variables({_PROTECT_VARIABLE: "1"}))
+            cluster = stack.enter_context(lifecycle.provide(settings, control_planes, report))
         except OvnswapError as error:
             raise _build_stop_exception(config, f"cannot run on kind: {error}") from None
         yield cluster
@@ -166,7 +166,7 @@ class KindLab(Lab):
 
 
 def _skip_if_fault_stops_control_plane(fault: Fault) -> None:
-    from harness.executors.kind import _cluster, _host, lab_script
+    from harness.executors.kind import host, lab_script, lifecycle
 
-    if fault.kind in _cluster.NODE_STOPPING_FAULTS and f"{lab_script.cluster_name()}-control-plane" in fault.nodes:
-        pytest.skip(f"this fault would stop the only control plane -> for three, run: {_host.RAISE_LIMITS_COMMAND}")
+    if fault.kind in lifecycle.NODE_STOPPING_FAULTS and f"{lab_script.cluster_name()}-control-plane" in fault.nodes:
+        pytest.skip(f"this fault would stop the only control plane -> for three, run: {host.RAISE_LIMITS_COMMAND}")

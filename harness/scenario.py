@@ -23,25 +23,25 @@ from harness._scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_heal
 from harness._scenario.waits import NORTHD_TIMEOUT as NORTHD_TIMEOUT  # noqa: PLC0414
 from harness._scenario.waits import REPLICATION_DELAY as REPLICATION_DELAY  # noqa: PLC0414
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.commands import CommandCall, require_command_log
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.runs.commands import CommandCall, require_command_log
 from harness.cluster.spec import TODAY
 from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
 from harness.executor import LabExecutor
-from harness.executors._setup_transfers import transfer_for_setup
+from harness.executors.setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, Invariant, Violation
 from harness.lab import Lab
-from harness.procedures._stop.checks import is_allowed
-from harness.procedures._stop.live import check_live_stop
 from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import DeletePod
+from harness.procedures.stop.checks import is_allowed
+from harness.procedures.stop.live import check_live_stop
 from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
-from harness.report._switch_text import format_run_restarts
 from harness.report.scenario_runs import ExemptedViolation, current_log
+from harness.report.switch_text import format_run_restarts
 from harness.runner import Pace
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 

@@ -10,7 +10,7 @@ from typing import Any
 from harness._scenario.effects import EffectLog
 from harness._scenario.session import ScenarioExecutor
 from harness.executor import Executor
-from harness.executors._call_reports import FAULT_METHODS, POLLING_METHODS, LabCall, report_calls
+from harness.executors.call_reports import FAULT_METHODS, POLLING_METHODS, LabCall, report_calls
 from harness.runner.executor_wrapper import ExecutorCall
 
 

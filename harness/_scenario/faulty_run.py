@@ -14,8 +14,8 @@ from harness.cluster import ClusterView
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan
 from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import LabExecutor
-from harness.procedures._custom.handover import drop_finished_steps, plan_final_steps
-from harness.procedures._custom.pending_steps import StepTracker
+from harness.procedures.custom.handover import drop_finished_steps, plan_final_steps
+from harness.procedures.custom.pending_steps import StepTracker
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner import Progress

@@ -20,17 +20,17 @@ from harness._scenario.waits import (
     wait_until_healthy,
 )
 from harness.cluster import DATABASES, Database
-from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import Client, History
+from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.executor import Capability, EventLog, LabExecutor, find_optional_method
-from harness.executors._call_reports import is_observed
+from harness.executors.call_reports import is_observed
 from harness.invariants import Invariant
 from harness.procedures.plan import Plan
 from harness.procedures.steps.client_ports import probe_members
 from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
 from harness.runner import Pace, RunResult
-from harness.runner._explain.tracebacks import hide_own_frames
+from harness.runner.explain.tracebacks import hide_own_frames
 from harness.runner.final_write import await_write
 from harness.runner.session import AttemptResult
 

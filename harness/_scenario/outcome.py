@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 from harness._scenario.session import QuorumLoss, ScenarioExecutor
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.client_history import History
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor
 from harness.procedures.plan import Plan

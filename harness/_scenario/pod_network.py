@@ -12,8 +12,8 @@ def assert_pod_network_works(executor: LabExecutor) -> None:
     """
     if executor.name != "kind":
         return
-    from harness.executors.kind import _pod_network, lab_script
+    from harness.executors.kind import lab_script, pod_network
 
     if lab_script.uses_chart():
-        problems = _pod_network.find_network_problems(executor.view())
+        problems = pod_network.find_network_problems(executor.view())
         assert not problems, "\n".join(problems)

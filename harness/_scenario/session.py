@@ -8,23 +8,23 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from _ovnswap_pytest import _step_times
+from _ovnswap_pytest import step_times
 from harness._scenario.waits import has_recovered
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import MarkKind, Recording
+from harness.cluster.runs.explanation import Explanation
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import current_log
 from harness.runner import Progress
-from harness.runner._explain.failure import FailureExplainer
-from harness.runner._explain.trace import RunTrace
 from harness.runner.executor_wrapper import ExecutorCall
+from harness.runner.explain.failure import FailureExplainer
+from harness.runner.explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, create_context
 from harness.util.tagged_text import tag
@@ -159,7 +159,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self.observer.catch_up()
         self._record_quorum_losses()
         self._step = progress.number, progress.step.title
-        _step_times.record_progress(self.procedure, progress)
+        step_times.record_progress(self.procedure, progress)
         if self._recorder is not None:
             self._recorder.record_progress(progress)
             if progress.kind == "started":

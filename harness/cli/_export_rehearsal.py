@@ -6,8 +6,8 @@ from contextlib import closing
 from dataclasses import replace
 
 from harness.addons.gate.subject import translate_plan
-from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
-from harness.addons.runbooks.execution._exports.text import ExportedText
+from harness.addons.runbooks.execution.exports.operators import UnsupportedExport
+from harness.addons.runbooks.execution.exports.text import ExportedText
 from harness.addons.runbooks.reader import read_saved_plan
 from harness.cli.inputs.runbooks import SelectedRunbook
 from harness.cli.output import print_message

@@ -12,7 +12,7 @@ from click.core import ParameterSource
 
 from harness import executors
 from harness.cli.interrupts import protect_cleanup
-from harness.cli.options._sources import is_option_set
+from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message, write_with_fallback
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster import ClusterView, Versions
@@ -20,21 +20,21 @@ from harness.cluster.faults import FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.executors.kind import _cluster, _host, installation, lab_script
+from harness.executors.kind import host, installation, lab_script, lifecycle
 from harness.executors.kind.faults import SUPPORTED_FAULTS
 from harness.executors.kind.lab_script import MAX_NODES
 from harness.rehearsal import campaign
-from harness.rehearsal._comparison import binding, runs, selection
-from harness.rehearsal._comparison.runs import Comparison, Prediction
-from harness.rehearsal._old_files import OLD_FILES
 from harness.rehearsal.campaign import RehearsalRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.comparison import binding, runs, selection
+from harness.rehearsal.comparison.runs import Comparison, Prediction
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
+from harness.rehearsal.old_files import OLD_FILES
 from harness.rehearsal.single_run import Verdict
 from harness.report import json_data
-from harness.report._rehearsal import comparison as comparison_report
+from harness.report.rehearsal_parts import comparison as comparison_report
 from harness.report.wording import format_count
 from harness.runner.recorder import RunRecorder
 
@@ -70,17 +70,17 @@ def run(request: RehearsalRequest, options: RehearseOptions, *, keep: bool) -> E
     fault_types = _select_fault_types(request)
     campaign.check_plan(replace(request, case=replace(request.case, hits=())))
     executors.require(BACKEND)
-    control_planes = _cluster.choose_control_planes(print_message)
+    control_planes = lifecycle.choose_control_planes(print_message)
     predictions = _choose_cases(request, options, fault_types, control_planes)
     is_release_requested = _is_release_requested(options)  # The next line sets LAB_RELEASE even without a request.
-    with _cluster.set_variables(_select_chart_release(request.case.spec)):
+    with lifecycle.set_variables(_select_chart_release(request.case.spec)):
         chosen = installation.choose_installation(is_release_optional=not is_release_requested)
         print_message(f"on: {BACKEND} (lab with real pods), with {chosen}")
         _announce(predictions)
-        settings = _cluster.ClusterSettings(keep=keep, chart_version=chosen.version, protect_cleanup=protect_cleanup)
+        settings = lifecycle.ClusterSettings(keep=keep, chart_version=chosen.version, protect_cleanup=protect_cleanup)
         with (
-            _cluster.set_variables({lab_script.INSTALL_VARIABLE: chosen.install}),
-            _cluster.provide(settings, control_planes, print_message),
+            lifecycle.set_variables({lab_script.INSTALL_VARIABLE: chosen.install}),
+            lifecycle.provide(settings, control_planes, print_message),
         ):
             return _run_cases(request, options, predictions, chosen)
 
@@ -154,11 +154,11 @@ def _choose_cases(
     """Return the predictions for the cases to run. Raises :class:`BadInput` if a case is not worth running."""
     case = request.case
     # The control planes are the first nodes. Unless there are three, stopping one makes the API server unavailable.
-    is_redundant = control_planes >= _cluster.REDUNDANT_CONTROL_PLANES
+    is_redundant = control_planes >= lifecycle.REDUNDANT_CONTROL_PLANES
     critical_nodes = [] if is_redundant else binding.list_required_nodes(case)[:control_planes]
 
     def stops_api_server(kinds: frozenset[FaultKind], nodes: Sequence[str]) -> bool:
-        return bool(kinds & _cluster.NODE_STOPPING_FAULTS) and any(node in critical_nodes for node in nodes)
+        return bool(kinds & lifecycle.NODE_STOPPING_FAULTS) and any(node in critical_nodes for node in nodes)
 
     def is_allowed(fault: PlannedFault) -> bool:
         return not stops_api_server(get_fault(fault.trouble).kinds, [fault.node])
@@ -176,7 +176,7 @@ def _choose_cases(
         raise BadInput(
             f"the fault would stop {' or '.join(critical_nodes)}, and with it the lab's API server",
             why=f"the kind cluster has {format_count(control_planes, 'control plane')}",
-            todo=f"choose another node, or use three control planes, which requires: {_host.RAISE_LIMITS_COMMAND}",
+            todo=f"choose another node, or use three control planes, which requires: {host.RAISE_LIMITS_COMMAND}",
         )
     return predictions
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from harness.cli.output import print_message
-from harness.cluster._backups.compression import FORMAT_SUFFIXES, detect_compression
+from harness.cluster.backups.compression import FORMAT_SUFFIXES, detect_compression
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.steps import CompareBackup, RestoreBackup

@@ -38,9 +38,9 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data
-from harness.report._rehearsal.brief import format_first_failure
-from harness.report._rehearsal.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_live import RehearsalLive
+from harness.report.rehearsal_parts.brief import format_first_failure
+from harness.report.rehearsal_parts.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_plan import step_lines
 from harness.report.rehearsal_text import (
     TimeLeft,

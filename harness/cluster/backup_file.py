@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import Database
-from harness.cluster._backups.compression import decompress
-from harness.cluster._backups.copy_scripts import CONVERT, CONVERTED_RECORD, LOAD
-from harness.cluster._backups.loading import read_records, require_ovsdb_tool
-from harness.cluster._backups.repair import diagnose_loading
-from harness.cluster._timeouts import extend_timeout
+from harness.cluster.backups.compression import decompress
+from harness.cluster.backups.copy_scripts import CONVERT, CONVERTED_RECORD, LOAD
+from harness.cluster.backups.loading import read_records, require_ovsdb_tool
+from harness.cluster.backups.repair import diagnose_loading
+from harness.cluster.timeouts import extend_timeout
 from harness.errors import BadInput
 from harness.util.quoting import quote_path, word
 

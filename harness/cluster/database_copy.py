@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from harness.cluster import health
-from harness.cluster._divergence import may_have_diverged
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.divergence import may_have_diverged
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord, unfinished
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, NodeFiles

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._rollout_state import RolloutState
 from harness.cluster.health import majority, margin
+from harness.cluster.rollout_state import RolloutState
 
 
 @dataclass(frozen=True, slots=True)

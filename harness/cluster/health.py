@@ -11,11 +11,11 @@ from collections.abc import Iterable
 from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
-from harness.cluster._runs.symptom import with_symptom
-from harness.cluster._unqueried import describe_missing_leader, find_unqueried_voters
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG
 from harness.cluster.problem_tags import ForeignServer, ProblemKind, StaleMembers, Unresponsive
+from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.unqueried import describe_missing_leader, find_unqueried_voters
 from harness.util.phrases import count_noun
 from harness.util.tagged_text import tag
 

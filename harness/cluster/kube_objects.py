@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import Any
 
 from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, saved_fields, workload_settings
-from harness.cluster._logs.pod_messages import find_pod_messages
-from harness.cluster._ovs_restart.unused_lists import omit_unused
 from harness.cluster.kube_ovn_releases import release_of_image
+from harness.cluster.logs.pod_messages import find_pod_messages
 from harness.cluster.other_containers import read_other_addresses
+from harness.cluster.ovs_restart.unused_lists import omit_unused
 from harness.cluster.rollout_order import BRAKE
 from harness.cluster.sizes import read_memory_limit
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from harness.cluster import ClusterView, Fact, Versions
-from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.kube_ovn_releases import ovs_patch_release
+from harness.cluster.running_releases import select_simulated_release
 from harness.cluster.spec import EXAMPLE_VERSIONS
 
 

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from harness.cluster import Database
-from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
+from harness.cluster.runs.explanation import Explanation
 
 
 @dataclass(frozen=True, slots=True)

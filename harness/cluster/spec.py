@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
-from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
+from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.tls import find_real_tls
 

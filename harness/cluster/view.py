@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, NamedTuple
 
-from harness.cluster._file_source import FileSource
-from harness.cluster._logs.acceptance import Acceptance
-from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
-from harness.cluster._logs.lines import Message
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_source import FileSource
+from harness.cluster.logs.acceptance import Acceptance
+from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
+from harness.cluster.logs.lines import Message
 from harness.cluster.other_containers import OtherAddresses
 from harness.cluster.run_record import RunRecord
 from harness.cluster.start_failure import PodLog

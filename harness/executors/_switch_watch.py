@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from fake_kube.cluster import Cluster
 from fake_kube.store import WatchEvent
-from harness.cluster._ovs_restart.counting import SWITCH_APPS, RestartCounter, Switch, SwitchPod
+from harness.cluster.ovs_restart.counting import SWITCH_APPS, RestartCounter, Switch, SwitchPod
 
 
 class SwitchWatch:

@@ -23,11 +23,11 @@ from harness.cluster import (
     kube_objects,
     saved_fields,
 )
-from harness.cluster._runs.commands import CommandRunner
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import is_updated
+from harness.cluster.runs.commands import CommandRunner
 from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout

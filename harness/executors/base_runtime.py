@@ -19,10 +19,10 @@ from fake_kube.profile import KubeOvnProfile
 from fake_kube.runtime import Clock, ProbeKind, Timer
 from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, DATABASES, Database
-from harness.cluster._runs.pod_stops import LeaderCheckerExit
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.runs.pod_stops import LeaderCheckerExit
 from harness.errors import BadInput
 from harness.util.tagged_text import tag
 

@@ -8,32 +8,32 @@ from functools import partial
 from itertools import permutations
 from typing import Any, Generic, TypeVar
 
-from fake_kube._ovn_remote import format_ovn_remote, read_ovn_remote
 from fake_kube.api_errors import Refusal
 from fake_kube.cluster import Cluster
 from fake_kube.kube_ovn import OVS_DAEMONSET, install
 from fake_kube.objects import EPOCH
+from fake_kube.ovn_remote import format_ovn_remote, read_ovn_remote
 from fake_kube.profile import KubeOvnProfile
 from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, Node, NodeFiles, Report, health
-from harness.cluster._ovs_restart.counting import SwitchReader
-from harness.cluster._ovs_restart.sb_remote import OVS_APP
-from harness.cluster._runs.commands import CommandLog
-from harness.cluster._runs.pod_stops import PodStop, StopReason
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.client_ports.probes import PortProbe, PortState, add_missing_probes
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.installation import Installation
 from harness.cluster.names import CONTROLLER
+from harness.cluster.ovs_restart.counting import SwitchReader
+from harness.cluster.ovs_restart.sb_remote import OVS_APP
+from harness.cluster.runs.commands import CommandLog
+from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
-from harness.executors._call_reports import enable_call_reports
 from harness.executors._switch_watch import SwitchWatch
 from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
 from harness.executors.base import ClusterExecutor, ObjectSnapshot
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
+from harness.executors.call_reports import enable_call_reports
 
 R = TypeVar("R", bound=BaseRuntime[Any, Any])
 

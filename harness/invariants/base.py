@@ -14,10 +14,10 @@ from enum import Enum
 from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
-from harness.cluster._runs.quorum import QuorumSample
-from harness.cluster._runs.symptom import Symptom
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.probes import PortProbe
+from harness.cluster.runs.quorum import QuorumSample
+from harness.cluster.runs.symptom import Symptom
 from harness.util.tagged_text import find_tag, keep_tags, tag
 
 if TYPE_CHECKING:

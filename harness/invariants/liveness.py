@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
-from harness.cluster._runs.symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.client_ports.problems import find_port_problems, list_serving_members
 from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
 from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.util.tagged_text import tag

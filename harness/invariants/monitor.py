@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import TypeVar
 
 from harness.cluster import ClusterView
-from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.raft_events import RaftEvent
-from harness.invariants._raft_anomalies import AnomalyLog
+from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation
 from harness.invariants.ghost_state import RAFT_EVENT_KINDS
+from harness.invariants.raft_anomalies import AnomalyLog
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import property_id_for_error
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.failure_templates import LOST_ROWS, READ_REGRESSION
 from harness.cluster.health import majority
+from harness.cluster.runs.symptom import with_symptom
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.invariants.ghost_state import ServerHistory

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.invariants._fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
-from harness.invariants._fault_history import FaultHistory
-from harness.invariants._outages import OutageLog
+from harness.invariants.fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
+from harness.invariants.fault_history import FaultHistory
 from harness.invariants.ghost_state import RaftHistory
+from harness.invariants.outages import OutageLog
 
 REACTION_SECONDS = 15.0
 """The time that a script or an operator needs to notice a failed member, in seconds on the executor's clock.

@@ -10,18 +10,18 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from harness.cluster import DATABASES, ClusterView, Database, Node
-from harness.cluster._deletion_evidence import DeletionEvidence
-from harness.cluster._ports.match import NO_MATCH, match_ports
+from harness.cluster.deletion_evidence import DeletionEvidence
+from harness.cluster.ports.match import NO_MATCH, match_ports
 from harness.errors import OvnswapError
-from harness.operations._verify.served_cluster import (
+from harness.operations.verify.served_cluster import (
     INTERFACE_OWNERS,
     confirm_missing,
     describe_empty_nb,
     describe_missing,
     is_expected_to_serve,
 )
-from harness.procedures.steps._port_client import PortClient
-from harness.procedures.steps._port_comparison import describe_denial, read_owners
+from harness.procedures.steps.port_client import PortClient
+from harness.procedures.steps.port_comparison import describe_denial, read_owners
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

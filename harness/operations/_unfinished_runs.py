@@ -9,9 +9,9 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
-from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import with_inferred_address
-from harness.procedures._custom.pending_steps import PendingSteps
+from harness.operations.custom.step_records import find_author
+from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option

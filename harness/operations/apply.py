@@ -16,22 +16,22 @@ from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
-from harness.operations._backups.port_checks import add_port_preview
-from harness.operations._backups.rebuild_progress import ProgressRecorder, add_initial_progress
-from harness.operations._backups.restore_difference import with_comparison
-from harness.operations._custom.cleanup import Cleanup
-from harness.operations._custom.local_commands import allow_commands
-from harness.operations._custom.step_records import StepRecorder, with_pending_steps
 from harness.operations._logs.evidence import add_evidence
+from harness.operations.backups.port_checks import add_port_preview
+from harness.operations.backups.rebuild_progress import ProgressRecorder, add_initial_progress
+from harness.operations.backups.restore_difference import with_comparison
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.operations.connection import ClusterRef
+from harness.operations.custom.cleanup import Cleanup
+from harness.operations.custom.local_commands import allow_commands
+from harness.operations.custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
 from harness.operations.own_node import check_own_node, find_own_node
 from harness.operations.replan import replan, require_rehearsal
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, stop_gracefully_on_signals
-from harness.procedures._custom.pending_steps import StepsNotRun
+from harness.procedures.custom.pending_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
 from harness.procedures.plan import Plan
@@ -41,7 +41,7 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Kick, Label, PauseRollout, Remove, Scale, SetEnv, SetMinReadySeconds, Step, Unlabel
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Progress
-from harness.runner._election_timers import TimerOverride
+from harness.runner.election_timers import TimerOverride
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.runner.write_probe import WriteProbe
 

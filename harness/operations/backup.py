@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, backup_file
-from harness.cluster._backups.loading import has_ovsdb_tool, load, read_records
 from harness.cluster.backup_sources import select_sources
+from harness.cluster.backups.loading import has_ovsdb_tool, load, read_records
 from harness.errors import BadInput, ExitCode, OvnswapError, Refused, StepFailed
 from harness.operations.backup_store import BackupStore, open_store
 from harness.operations.callbacks import ignore

@@ -12,21 +12,21 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, health
-from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.addresses import is_ip
+from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.client_ports.problems import find_port_problems
 from harness.cluster.database_copy import with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.operations._backups.rebuild_progress import REBUILD_VERBS
-from harness.operations._custom.cleanup import Cleanup, warn_before_rollback
-from harness.operations._custom.step_records import explain_pending_steps, find_author
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
+from harness.operations.backups.rebuild_progress import REBUILD_VERBS
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
+from harness.operations.custom.cleanup import Cleanup, warn_before_rollback
+from harness.operations.custom.step_records import explain_pending_steps, find_author
 from harness.operations.history import (
     describe_run,
     find_run_to_resume,
@@ -38,8 +38,8 @@ from harness.operations.history import (
 )
 from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
-from harness.procedures._custom.pending_steps import PendingSteps
-from harness.procedures._notes.installer import describe_finished_run
+from harness.procedures.custom.pending_steps import PendingSteps
+from harness.procedures.notes.installer import describe_finished_run
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan

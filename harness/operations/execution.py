@@ -20,13 +20,13 @@ from harness.procedures.request import record_fields_for_plan
 from harness.report.run_live import Reporter
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
-from harness.runner._unplanned_stops import StopDetector
 from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
 from harness.runner.final_write import await_write
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
+from harness.runner.unplanned_stops import StopDetector
 
 if TYPE_CHECKING:
     from harness.executors.kube.lease import LeaseLock

@@ -10,24 +10,24 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
-from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster._logs.acceptance import Acceptance
-from harness.cluster._missing_files import find_members_without_file, with_missing_files
+from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
+from harness.cluster.logs.acceptance import Acceptance
+from harness.cluster.missing_files import find_members_without_file, with_missing_files
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
-from harness.operations._custom.step_records import find_author
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
 from harness.operations._unfinished_runs import has_work_left, is_reversed, is_undone
 from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
-from harness.procedures._advice.bootstrap import compact_before_start
-from harness.procedures._advice.remedy import Remedy, describe_impasse
-from harness.procedures._custom.pending_steps import PendingSteps
+from harness.operations.custom.step_records import find_author
+from harness.procedures.advice.bootstrap import compact_before_start
+from harness.procedures.advice.remedy import Remedy, describe_impasse
 from harness.procedures.advice_tags import NeedsAccess
+from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.procedures.steps.legacy_titles import is_step_named_in

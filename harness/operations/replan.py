@@ -7,9 +7,9 @@ from pathlib import Path
 
 from harness.cluster import ClusterView
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
-from harness.operations._backups.restore_during_change import check_unfinished_change
-from harness.operations._custom.start_checks import add_start_checks
-from harness.procedures._notes.installer import add_installer_notes
+from harness.operations.backups.restore_during_change import check_unfinished_change
+from harness.operations.custom.start_checks import add_start_checks
+from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import check_not_stale
 from harness.procedures.planning.saved_plans import reuse_saved_plan

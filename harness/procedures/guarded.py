@@ -17,8 +17,8 @@ from __future__ import annotations
 import dataclasses
 
 from harness.cluster import ClusterView
-from harness.procedures._notes.installer import add_installer_notes
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
+from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan
 from harness.procedures.planning.order_steps import BRAKE
 from harness.procedures.readdress import plan_readdress

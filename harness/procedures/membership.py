@@ -5,7 +5,7 @@ by building candidate plans with this module, so calling it from here would be c
 :mod:`harness.procedures.guarded` combines the two.
 
 This module decides whether there is work to do, and assembles the steps. ``planning/order_search.py`` decides their
-order, and ``planning/_change`` has the preflight checks and the notes.
+order, and ``planning/change`` has the preflight checks and the notes.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from harness.cluster import (
     placement,
     preflight,
 )
-from harness.cluster._ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.addresses import split_list
 from harness.cluster.health import margin
+from harness.cluster.ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import is_min_ready_overridden
 from harness.errors import BadInput, NothingToDo
@@ -35,15 +35,15 @@ from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.planning._change.checks import check_change
-from harness.procedures.planning._change.kicked_node import build_release_steps
-from harness.procedures.planning._change.nodes import Change, find_spare_name
-from harness.procedures.planning._change.notes import build_node_notes, explain_order, warn_about_small_cluster
-from harness.procedures.planning._client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
-from harness.procedures.planning._client_updates import build_update, schedule_updates
-from harness.procedures.planning._controller_restart import add_controller_restart
-from harness.procedures.planning._transfer_notes import build_transfer_notes
+from harness.procedures.planning.change.checks import check_change
+from harness.procedures.planning.change.kicked_node import build_release_steps
+from harness.procedures.planning.change.nodes import Change, find_spare_name
+from harness.procedures.planning.change.notes import build_node_notes, explain_order, warn_about_small_cluster
+from harness.procedures.planning.client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
+from harness.procedures.planning.client_updates import build_update, schedule_updates
+from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
+from harness.procedures.planning.transfer_notes import build_transfer_notes
 from harness.procedures.planning.validation import NO_ORDER, validate_plan
 from harness.procedures.steps import Step
 from harness.procedures.steps.clients import build_monitor_move

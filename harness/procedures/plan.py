@@ -15,8 +15,8 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
-from harness.procedures._custom.roll_arguments import complete_roll_steps
-from harness.procedures._notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
+from harness.procedures.custom.roll_arguments import complete_roll_steps
+from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import (
     AwaitVoter,
@@ -33,7 +33,7 @@ from harness.procedures.steps import (
     Step,
     StopCentral,
 )
-from harness.procedures.steps._arguments import InvalidStepArgument
+from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import from_dict, identify_step
 from harness.procedures.steps.clients import is_on_ready_node
 

@@ -23,7 +23,7 @@ from harness.errors import BadInput, ExitCode, OvnswapError, StepFailed
 from harness.procedures import steps
 from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
-from harness.procedures.steps._arguments import InvalidStepArgument
+from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import require_database_directory, set_origin
 
 if TYPE_CHECKING:

@@ -9,27 +9,27 @@ stuck in ``joining``.
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
-from harness.cluster._backups.restore_records import find_unfinished_restore
+from harness.cluster.backups.restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import NothingToDo
-from harness.procedures._notes.outage import add_stop_notes
-from harness.procedures._recovery.compaction import add_compaction, is_compaction_unfinished
-from harness.procedures._recovery.copy_check import assert_no_newer_copy_is_discarded
-from harness.procedures._recovery.decide import decide
-from harness.procedures._recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
-from harness.procedures._recovery.facts import CopiesAhead, CopyChoice, RecoveryFacts, gather_facts
-from harness.procedures._recovery.final_steps import add_final_steps
-from harness.procedures._recovery.losses import DatabaseLoss
-from harness.procedures._recovery.plan_parts import create_plan
-from harness.procedures._recovery.plans import build_recovery_plan
-from harness.procedures._recovery.standalone_copies import (
+from harness.procedures.notes.outage import add_stop_notes
+from harness.procedures.plan import Plan
+from harness.procedures.planning import lookup
+from harness.procedures.recovery.compaction import add_compaction, is_compaction_unfinished
+from harness.procedures.recovery.copy_check import assert_no_newer_copy_is_discarded
+from harness.procedures.recovery.decide import decide
+from harness.procedures.recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
+from harness.procedures.recovery.facts import CopiesAhead, CopyChoice, RecoveryFacts, gather_facts
+from harness.procedures.recovery.final_steps import add_final_steps
+from harness.procedures.recovery.losses import DatabaseLoss
+from harness.procedures.recovery.plan_parts import create_plan
+from harness.procedures.recovery.plans import build_recovery_plan
+from harness.procedures.recovery.standalone_copies import (
     advise_restore,
     describe_standalone_copies,
     find_standalone_copies,
 )
-from harness.procedures.plan import Plan
-from harness.procedures.planning import lookup
 from harness.procedures.steps import Scale
 
 __all__ = ["CopiesAhead", "DatabaseLoss", "recover"]

@@ -5,15 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles
-from harness.cluster._file_source import FileSource
 from harness.cluster.database_copy import LAST_COPY, FileInspector, candidate_nodes
 from harness.cluster.file_problem import FileState
+from harness.cluster.file_source import FileSource
 from harness.errors import BadInput
-from harness.procedures._recovery.standalone_copies import (
-    describe_standalone_copies,
-    find_standalone_copies,
-    format_download,
-)
 from harness.procedures.advice_tags import (
     Advice,
     InlineCommand,
@@ -21,6 +16,11 @@ from harness.procedures.advice_tags import (
     request_output,
 )
 from harness.procedures.planning import lookup
+from harness.procedures.recovery.standalone_copies import (
+    describe_standalone_copies,
+    find_standalone_copies,
+    format_download,
+)
 from harness.procedures.steps import Label, Scale, SetEnv, command_lines
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, restrict_to_node, word

@@ -1,7 +1,7 @@
 """Find a suggested fix, called a remedy here, for each problem in a cluster by building candidate plans.
 
 A plan is recommended only if it passes its preflight checks in the current state. This prevents advice that ovnswap
-would then refuse, or that leads back to the same problem. ``_advice/search.py`` describes the algorithm.
+would then refuse, or that leads back to the same problem. ``advice/search.py`` describes the algorithm.
 """
 
 from __future__ import annotations
@@ -14,30 +14,30 @@ from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Refused
 from harness.procedures import diagnosis
-from harness.procedures._advice import remaining_change
-from harness.procedures._advice.bootstrap import compact_before_start
-from harness.procedures._advice.candidates import (
+from harness.procedures.advice import remaining_change
+from harness.procedures.advice.bootstrap import compact_before_start
+from harness.procedures.advice.candidates import (
     SPARE,
     CandidatePlans,
     find_affected_nodes,
     find_spare_nodes,
 )
-from harness.procedures._advice.direct_fixes import RECONCILE_ADVICE, DirectFixes
-from harness.procedures._advice.plan_advice import CHECKS_WITHOUT_REMEDY, NAMED_PLAN_DESCRIPTIONS, PLAN_DESCRIPTIONS
-from harness.procedures._advice.remedy import FileComparison, Remedy, describe_impasse
-from harness.procedures._advice.returning_members import pause_before_start
-from harness.procedures._advice.search import RemedySearch
+from harness.procedures.advice.direct_fixes import RECONCILE_ADVICE, DirectFixes
+from harness.procedures.advice.plan_advice import CHECKS_WITHOUT_REMEDY, NAMED_PLAN_DESCRIPTIONS, PLAN_DESCRIPTIONS
+from harness.procedures.advice.remedy import FileComparison, Remedy, describe_impasse
+from harness.procedures.advice.returning_members import pause_before_start
+from harness.procedures.advice.search import RemedySearch
 from harness.procedures.advice_tags import (
     Advice,
     OutputRequest,
     request_output,
 )
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.diagnosis._failing_pods import explain_failure
-from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart, find_voter_without_kubelet
-from harness.procedures.diagnosis._reverted_advice import advise_on_reverted_change
 from harness.procedures.diagnosis.conditions import access
-from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
+from harness.procedures.diagnosis.conditions.wrong_values import find_overriding_finding
+from harness.procedures.diagnosis.failing_pods import explain_failure
+from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart, find_voter_without_kubelet
+from harness.procedures.diagnosis.reverted_advice import advise_on_reverted_change
 from harness.procedures.plan import Plan
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 from harness.util.tagged_text import find_tag

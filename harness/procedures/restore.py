@@ -12,28 +12,28 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
-from harness.cluster._backups.restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster._backups.row_difference import RowDifference, TableDifference
 from harness.cluster.backup_file import BackupFile, read_backup
+from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster.backups.row_difference import RowDifference, TableDifference
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
-from harness.procedures._notes.outage import add_stop_notes, describe_outage
-from harness.procedures._recovery.compaction import add_compaction
-from harness.procedures._recovery.facts import is_stopped
-from harness.procedures._recovery.final_steps import add_final_steps
-from harness.procedures._recovery.plan_parts import check_installation
-from harness.procedures._recovery.resume_restore import plan_remaining_restore
 from harness.procedures.diagnosis.conditions import size
 from harness.procedures.diagnosis.plan_checks import check_raft_health
 from harness.procedures.diagnosis.servers import format_duration
+from harness.procedures.notes.outage import add_stop_notes, describe_outage
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.recovery.compaction import add_compaction
+from harness.procedures.recovery.facts import is_stopped
+from harness.procedures.recovery.final_steps import add_final_steps
+from harness.procedures.recovery.plan_parts import check_installation
+from harness.procedures.recovery.resume_restore import plan_remaining_restore
 from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup, StageBackup, Step
-from harness.procedures.steps._restore import max_blocking_seconds
+from harness.procedures.steps.restore import max_blocking_seconds
 from harness.util.phrases import count_noun
 
 OTHER_WRITERS_NOTE = (

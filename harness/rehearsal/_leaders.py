@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.executor import InitialFaults, LabExecutor, find_optional_method
-from harness.executors._setup_transfers import transfer_for_setup
+from harness.executors.setup_transfers import transfer_for_setup
 
 _MAX_TRANSFERS = 8
 """A real leader picks a follower at random, so with three members, each transfer has a chance of one half."""

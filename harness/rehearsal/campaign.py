@@ -16,8 +16,8 @@ from itertools import islice, takewhile
 
 from harness import executors
 from harness.cluster import ClusterView
-from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.faults import FaultKind
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError, PlanStale
@@ -25,16 +25,16 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
-from harness.rehearsal._exposure import Exposure, measure_exposure
-from harness.rehearsal._fault_free_rules import has_unaccepted_stall
-from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
+from harness.rehearsal.exposure import Exposure, measure_exposure
+from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint

@@ -13,7 +13,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
-from harness.rehearsal._export import Export
+from harness.rehearsal.export import Export
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NODE_ROLES
 from harness.tape import Edit, ScheduleSource, Tape, Turn

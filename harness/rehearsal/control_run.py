@@ -31,24 +31,24 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from harness.cluster import ClusterView, Database
-from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
-from harness.executors._setup_transfers import transfer_for_setup
+from harness.executors.setup_transfers import transfer_for_setup
 from harness.invariants import Violation
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
 from harness.rehearsal import single_run
-from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.context import OUT, FaultContext
 from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason, violated_invariants
 from harness.util.tagged_text import find_tag, has_tag

@@ -11,9 +11,9 @@ from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import WaitTimeout
-from harness.procedures._switch_forecast import SwitchForecast, forecast_switch_restarts
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
+from harness.procedures.switch_forecast import SwitchForecast, forecast_switch_restarts
 
 MAX_SIMULATED_MEMBERS = 9
 """The largest ovn-central cluster that is simulated. Larger ones would take too long."""

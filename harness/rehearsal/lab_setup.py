@@ -11,7 +11,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
-from harness.executors._setup_transfers import transfer_for_setup
+from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
 from harness.rehearsal._leaders import place_leaders

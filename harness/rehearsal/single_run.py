@@ -15,32 +15,31 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._ovs_restart.counting import SwitchRestarts
-from harness.cluster._runs.explanation import Explanation
 from harness.cluster.client_history import History
 from harness.cluster.event_tags import AttemptEvent
 from harness.cluster.forecast import Standing
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
+from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import Violation
 from harness.invariants.liveness import Converged, describe_blocked_ports, describe_missing_writes
 from harness.procedures import mutations
-from harness.procedures._custom.pending_steps import PendingSteps, StepTracker
+from harness.procedures.custom.pending_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.file_guard import add_file_damage
-from harness.rehearsal._old_files import faulty_nodes
-from harness.rehearsal._stall_limit import select_limited_history
-from harness.rehearsal._waiver import StallWaiver
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue, partial_heal
 from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, OperatorFault
 from harness.rehearsal.faults.context import FaultContext
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.old_files import faulty_nodes
+from harness.rehearsal.stall_limit import select_limited_history
 from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import (
     CONVERGENCE_TIMEOUT,
@@ -50,9 +49,10 @@ from harness.rehearsal.verdict import (
     Verdict,
     departing_and_joining_nodes,
 )
+from harness.rehearsal.waiver import StallWaiver
 from harness.runner import Pace, Progress
-from harness.runner._explain.failure import FailureExplainer
-from harness.runner._explain.trace import RunTrace
+from harness.runner.explain.failure import FailureExplainer
+from harness.runner.explain.trace import RunTrace
 from harness.runner.final_write import await_write
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS

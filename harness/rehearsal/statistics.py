@@ -7,16 +7,16 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 
-from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
 from harness.invariants.base import Violation, find_invariant_id
-from harness.rehearsal._cell_results import CellResults, RunResult
-from harness.rehearsal._exposure import FailureCost
-from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.case import Case
+from harness.rehearsal.cell_results import CellResults, RunResult
+from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.util.tagged_text import find_tag
 
 FaultStepCombination = tuple[int, str]

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.event_tags import Outage, StepEvent
 from harness.cluster.recording import MarkKind
+from harness.cluster.runs.actual_state import with_lab_reports
 from harness.invariants.procedure import WorstMargin
 from harness.runner import Progress
 from harness.runner.recorder import RunRecorder

@@ -8,21 +8,21 @@ from dataclasses import dataclass, fields, replace
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView
-from harness.cluster._runs.symptom import QUOTED_ERROR, with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
 from harness.errors import BadInput, NothingToDo
 from harness.executor import FileContents, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
-from harness.invariants._damage import rate_damage
+from harness.invariants.damage import rate_damage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
-from harness.rehearsal._old_files import faulty_nodes
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
+from harness.rehearsal.old_files import faulty_nodes
 from harness.runner.session import Observer, check_files, end_state, last_copies
 from harness.util.tagged_text import find_tag, tag
 

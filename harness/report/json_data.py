@@ -9,13 +9,13 @@ from dataclasses import asdict
 from typing import Any
 
 from harness.cluster import ClusterView, DatabaseCopy
-from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.plan import API_VERSION, Plan, StepForecast
 from harness.procedures.steps import Step
-from harness.report._exports.rollback import find_rollbacks, format_standalone
-from harness.report._switch_text import serialize_restarts
+from harness.procedures.switch_forecast import forecast_switch_restarts
+from harness.report.exports.rollback import find_rollbacks, format_standalone
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
+from harness.report.switch_text import serialize_restarts
 from harness.report.wording import compute_safe_points
 
 

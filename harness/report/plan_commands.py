@@ -27,9 +27,9 @@ from harness.procedures.steps import (
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
-from harness.report._exports.check_commands import format_label_selector
-from harness.report._exports.guarded_commands import add_checks, check_client_ports
-from harness.report._exports.reversed_runs import find_closing_step, format_closing_command
+from harness.report.exports.check_commands import format_label_selector
+from harness.report.exports.guarded_commands import add_checks, check_client_ports
+from harness.report.exports.reversed_runs import find_closing_step, format_closing_command
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
 from harness.util.tagged_text import find_tag, has_tag, keep_tags

@@ -7,15 +7,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.procedures._notes.timing import NoteTiming, select_notes
-from harness.procedures._switch_forecast import forecast_switch_restarts
+from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import CONTROLLER, SetEnv
+from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.rehearsal.durations import estimate_durations, format_minutes
-from harness.report._exports.cluster_identity import ClusterIdentity
-from harness.report._exports.rollback import (
+from harness.report.exports.cluster_identity import ClusterIdentity
+from harness.report.exports.rollback import (
     CLUSTER_OPTIONS,
     Rollback,
     describe_lasting_effects,
@@ -24,10 +24,10 @@ from harness.report._exports.rollback import (
     format_reverse_commands,
     format_spare_commands,
 )
-from harness.report._exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
-from harness.report._switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
+from harness.report.exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
 from harness.report.plan_commands import CommandLine, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
+from harness.report.switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.text import check_lines
 from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
 from harness.runner.runner import can_roll_back, procedure_option

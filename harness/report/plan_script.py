@@ -15,11 +15,11 @@ from functools import cache
 from importlib import resources
 
 from harness.cluster import CENTRAL, ClusterView, Fact
-from harness.cluster._backups.copy_scripts import PRINT_BACKUP
+from harness.cluster.backups.copy_scripts import PRINT_BACKUP
 from harness.cluster.client_ports.script import PROBE_SCRIPT
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
-from harness.procedures._notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
@@ -37,16 +37,16 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
-from harness.report._exports.cluster_identity import ClusterIdentity
-from harness.report._exports.rollback import (
+from harness.report.exports.cluster_identity import ClusterIdentity
+from harness.report.exports.rollback import (
     Rollback,
     describe_reverse_plan_limits,
     find_rollbacks,
     format_reverse_commands,
     format_spare_commands,
 )
-from harness.report._exports.script_permissions import find_permissions
-from harness.report._exports.script_preconditions import add_precondition
+from harness.report.exports.script_permissions import find_permissions
+from harness.report.exports.script_preconditions import add_precondition
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_addresses, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines

@@ -22,8 +22,8 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
-from harness.report._exports.cluster_identity import ClusterIdentity
-from harness.report._switch_text import LABEL, describe_forecast
+from harness.report.exports.cluster_identity import ClusterIdentity
+from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,

@@ -22,12 +22,12 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.receipt import classify_outcome
 from harness.rehearsal.single_run import RunSummary
-from harness.report._rehearsal.change import build_plan_section, build_rollback_section
-from harness.report._rehearsal.grid import build_grid
-from harness.report._rehearsal.lab_origin import UNKNOWN_ORIGIN, LabOrigin
-from harness.report._rehearsal.results import build_faults_section, build_results_section
-from harness.report._rehearsal.risks import build_risks_section
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
+from harness.report.rehearsal_parts.change import build_plan_section, build_rollback_section
+from harness.report.rehearsal_parts.grid import build_grid
+from harness.report.rehearsal_parts.lab_origin import UNKNOWN_ORIGIN, LabOrigin
+from harness.report.rehearsal_parts.results import build_faults_section, build_results_section
+from harness.report.rehearsal_parts.risks import build_risks_section
 from harness.report.rehearsal_text import (
     conclusion_lines,
     find_worst_failure,

@@ -12,7 +12,7 @@ from typing import Any
 from harness.cluster.event_tags import AttemptEvent, is_step_start
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.invariants._damage import Damage, rate_damage
+from harness.invariants.damage import Damage, rate_damage
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import (
     MAX_TRACED_FAILURES,
@@ -34,7 +34,7 @@ from harness.rehearsal.receipt import (
 )
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
-from harness.report._rehearsal.brief import (
+from harness.report.rehearsal_parts.brief import (
     WIDTH,
     Remark,
     describe_cause,
@@ -42,9 +42,9 @@ from harness.report._rehearsal.brief import (
     list_disruptions,
     list_omissions,
 )
-from harness.report._rehearsal.exposure_text import exposure_data, exposure_lines
-from harness.report._switch_text import format_switch_facts, serialize_restarts
-from harness.report._tested_releases import format_releases, list_release_remarks, serialize_releases
+from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_lines
+from harness.report.switch_text import format_switch_facts, serialize_restarts
+from harness.report.tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count
 from harness.util import compiled
 from harness.util.quoting import clean

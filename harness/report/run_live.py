@@ -14,11 +14,11 @@ from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
-from harness.cluster._runs.symptom import Symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.durations import format_clock, format_minutes
-from harness.report._heartbeat import Heartbeat
+from harness.report.heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
 from harness.util.quoting import clean

@@ -8,22 +8,22 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import DATABASES, Database, backup_file
-from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.client_history import History
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
-from harness.procedures._notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
-from harness.procedures.steps._restore import FollowUp
-from harness.report._port_text import format_port_lines, serialize_ports
-from harness.report._switch_text import format_run_restarts, serialize_restarts
+from harness.procedures.steps.restore import FollowUp
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
+from harness.report.port_text import format_port_lines, serialize_ports
+from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
-from harness.runner._unplanned_stops import StopCause, UnplannedStop
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
+from harness.runner.unplanned_stops import StopCause, UnplannedStop
 from harness.runner.write_probe import ProbeHistory, probe_failure
 from harness.util.quoting import clean
 from harness.util.tagged_text import find_tag

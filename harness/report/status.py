@@ -6,17 +6,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
-from harness.cluster._ovs_restart.deferred_lists import find_deferred
-from harness.cluster._unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Standing
+from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.preflight import Check
+from harness.cluster.unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.view import DatabaseCopy
 from harness.procedures.advice_tags import (
     Advice,
 )
-from harness.procedures.diagnosis._failing_pods import Quote, evidence_of, find_failing_pods, quote
+from harness.procedures.diagnosis.failing_pods import Quote, evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
 from harness.util.tagged_text import find_tag, has_tag

@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
-from harness.cluster._logs.acceptance import RECENT_ERROR
+from harness.cluster.logs.acceptance import RECENT_ERROR
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.procedures._notes.timing import NoteTiming, select_notes, serialize_timings
-from harness.procedures.diagnosis._failing_pods import UNKNOWN_CAUSE, Cause, Quote
-from harness.procedures.diagnosis.conditions._logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
+from harness.procedures.diagnosis.conditions.logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
+from harness.procedures.diagnosis.failing_pods import UNKNOWN_CAUSE, Cause, Quote
+from harness.procedures.notes.timing import NoteTiming, select_notes, serialize_timings
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
 from harness.report.status import NodeStatusRow, StatusReport

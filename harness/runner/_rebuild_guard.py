@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, ClusterView
-from harness.cluster._backups.installed_cluster import InstalledCluster
+from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.gitops import describe_suspension
 from harness.errors import StepFailed
 from harness.executor import Executor

@@ -10,11 +10,11 @@ from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.executor import Executor
 from harness.procedures.plan import Plan
 from harness.procedures.steps import ConfirmEnd, Remove, RollNextPod, Step
-from harness.procedures.steps._warnings import report_warning
 from harness.procedures.steps.base import Problem
 from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.file_guard import is_running_member
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
+from harness.procedures.steps.warnings import report_warning
 
 
 class ClientPortGuard:

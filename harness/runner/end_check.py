@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
-from harness.cluster._ovs_restart.deferred_lists import find_deferred
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.problems import describe_unchecked_ports
+from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
 from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.cluster import Database, Node
-from harness.cluster._ovs_restart.counting import SwitchReader, watch_switches
-from harness.cluster._runs.pod_stops import PodStop, read_pod_stops
-from harness.cluster._runs.quorum import QuorumReader, watch_quorum
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.faults import FaultKind
+from harness.cluster.ovs_restart.counting import SwitchReader, watch_switches
+from harness.cluster.runs.pod_stops import PodStop, read_pod_stops
+from harness.cluster.runs.quorum import QuorumReader, watch_quorum
 from harness.executor import (
     AgentRemotes,
     BackupRestores,

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from harness.cluster import DATABASES
-from harness.cluster._timeouts import extend_timeout
 from harness.cluster.client_history import Client
+from harness.cluster.timeouts import extend_timeout
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants.liveness import WRITE_RECOVERY_SECONDS
 from harness.runner.write_probe import WriteProbe

@@ -7,7 +7,6 @@ from dataclasses import asdict, replace
 from itertools import pairwise
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._runs.quorum import QuorumSample, sample_from_view
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.recording import (
@@ -21,6 +20,7 @@ from harness.cluster.recording import (
     ServerTimeline,
     TimelineEvent,
 )
+from harness.cluster.runs.quorum import QuorumSample, sample_from_view
 from harness.runner import Progress
 
 MESSAGE_WINDOW = 5.0

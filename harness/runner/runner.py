@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
-from harness.cluster._reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
-from harness.cluster._reversible import can_roll_back as can_roll_back  # noqa: PLC0414
-from harness.cluster._timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
-from harness.cluster._timeouts import extend_timeout
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
+from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
+from harness.cluster.reversible import can_roll_back as can_roll_back  # noqa: PLC0414
+from harness.cluster.timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
+from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.advice_tags import Advice
@@ -27,14 +27,14 @@ from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
-from harness.procedures.steps._command import CommandFailed, RunCommand
-from harness.procedures.steps._warnings import receive_warnings
 from harness.procedures.steps.base import Problem
+from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
-from harness.runner._election_timers import TimerOverride
+from harness.procedures.steps.warnings import receive_warnings
 from harness.runner._rebuild_guard import RebuildGuard
 from harness.runner.client_port_guard import ClientPortGuard
+from harness.runner.election_timers import TimerOverride
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard

@@ -14,26 +14,26 @@ from functools import partial
 from typing import TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._ovs_restart.counting import watch_switches
-from harness.cluster._runs.actual_state import with_lab_reports
-from harness.cluster._runs.pod_stops import read_pod_stops
-from harness.cluster._runs.quorum import watch_quorum
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
+from harness.cluster.ovs_restart.counting import watch_switches
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.runs.actual_state import with_lab_reports
+from harness.cluster.runs.pod_stops import read_pod_stops
+from harness.cluster.runs.quorum import watch_quorum
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import Capability, FileContents, LabExecutor, Reply, find_optional_method
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
-from harness.invariants._outages import StopMethod, StopRequest
 from harness.invariants.actions import MUTATING_METHODS, OPERATOR
+from harness.invariants.outages import StopMethod, StopRequest
 from harness.invariants.procedure import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import SetEnv, Step
-from harness.runner._explain.trace import RunTrace
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
+from harness.runner.explain.trace import RunTrace
 from harness.runner.journal import Journal
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import Pace, Progress, Runner, RunResult, StopControl

@@ -9,11 +9,11 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.executor import Executor, LabExecutor, WaitTimeout
-from harness.procedures.steps._northd_handover import can_postpone_nb_transfer, follow_leaders
-from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
-from harness.runner._guard_transfers import mark_transfer
+from harness.procedures.steps.northd_handover import can_postpone_nb_transfer, follow_leaders
+from harness.procedures.steps.transfer import can_transfer
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
+from harness.runner.guard_transfers import mark_transfer
 
 T = TypeVar("T")
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._config import Statement
+from harness.addons.gate.config import Statement
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode

@@ -18,13 +18,13 @@ STEP_GROUPS = {
     "leadership": "Control leadership",
     "documented": "Commands from the Kube-OVN documentation",
     "manual": "Other runbook commands",
-    "_command": "Run your own program",
+    "command": "Run your own program",
     "repair": "Repair a member",
     "recover": "Recover a database",
-    "_restore": "Restore a backup",
-    "_compaction": "Replace the bootstrap snapshot",
+    "restore": "Restore a backup",
+    "compaction": "Replace the bootstrap snapshot",
     "_reconnect": "Reconnect nodes to sb",
-    "_ports": "Delete outdated ports",
+    "ports": "Delete outdated ports",
     "retire": "Remove a node from Kubernetes",
 }
 """The heading for each module of ``harness.procedures.steps`` that defines steps."""

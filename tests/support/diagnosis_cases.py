@@ -18,12 +18,12 @@ from harness.cluster import (
     Report,
     ServerEntry,
 )
-from harness.cluster._logs.evidence import Certificate, ChainCheck, Evidence
-from harness.cluster._logs.lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.addresses import raft_address
 from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
+from harness.cluster.logs.lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.status_precedence import RESTARTED_EMPTY

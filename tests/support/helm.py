@@ -11,8 +11,8 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from harness.addons.cmdline._helm.charts import ChartUpgrade, read_upgrade
-from harness.addons.cmdline._helm.command import SET_OPTIONS, parse_helm_command
+from harness.addons.cmdline.helm.charts import ChartUpgrade, read_upgrade
+from harness.addons.cmdline.helm.command import SET_OPTIONS, parse_helm_command
 from tests.support.lab.real_kubernetes import INSTALL_DIR
 
 REAL_HELM = {"Helm 3": INSTALL_DIR / "clients/oldest/bin/helm", "Helm 4": INSTALL_DIR / "clients/newest/bin/helm"}

@@ -8,15 +8,15 @@ from datetime import UTC, datetime
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
-from harness.rehearsal._exposure import ExposedStep, Exposure
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.exposure import ExposedStep, Exposure
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report.page import Page
 from harness.report.rehearsal_page import rehearsal_page
+from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from tests.support.html_page import recording
 
 NB_ID, SB_ID = "0a1b2c3d-1111-4222-8333-444455556666", "9f8e7d6c-1111-4222-8333-444455556666"

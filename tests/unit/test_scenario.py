@@ -16,7 +16,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
-from harness.runner._explain import remedies
+from harness.runner.explain import remedies
 from harness.util.tagged_text import tag
 from tests.support.cli import OLD_NODE
 

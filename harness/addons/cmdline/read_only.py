@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from harness.addons.cmdline._other_workloads import find_other_workloads
 from harness.addons.cmdline.normalize import normalize_command
+from harness.addons.cmdline.other_workloads import find_other_workloads
 
 _HARMLESS_PROGRAMS = frozenset(
     (

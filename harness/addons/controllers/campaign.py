@@ -28,13 +28,13 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent
 from harness.addons.lab.practice_report import abbreviate
 from harness.addons.lab.sandbox import bubblewrap
-from harness.cluster._ovs_restart.counting import find_worst_restarts
+from harness.cluster.ovs_restart.counting import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import campaign, is_cancelled
-from harness.report._switch_text import format_run_restarts, serialize_restarts
 from harness.report.page.svg import format_time
+from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word

@@ -35,8 +35,8 @@ from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.state_dirs import HOST, KUBECONFIG
 from harness.addons.runbooks.execution.script_run import SandboxLab, open_sandbox_lab
 from harness.cluster import CENTRAL, DATABASES, Database
-from harness.cluster._ovs_restart.counting import SwitchRestarts
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
 from harness.rehearsal.verdict import MAX_STALL_SECONDS

@@ -1,4 +1,4 @@
-"""Measure a procedure's exposure (:mod:`harness.rehearsal._exposure`) for each tested cluster size."""
+"""Measure a procedure's exposure (:mod:`harness.rehearsal.exposure`) for each tested cluster size."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from harness.addons.gate.cluster_matrix import ClusterVariant
-from harness.rehearsal._exposure import Exposure, FailureCost, measure_exposure
 from harness.rehearsal.case import Case
+from harness.rehearsal.exposure import Exposure, FailureCost, measure_exposure
 from harness.rehearsal.single_run import RunSummary, Verdict
 
 

@@ -10,12 +10,11 @@ from dataclasses import replace
 from functools import partial
 from itertools import islice
 
-from harness.addons.gate._baselines.base_runs import BaseRuns
-from harness.addons.gate._baselines.inheritance import has_lost_writes
-from harness.addons.gate._cases.other_releases import OtherReleaseRun
-from harness.addons.gate._cases.schedule import CaseSchedule
 from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
-from harness.addons.gate._settings import GateSettings, PullRequest
+from harness.addons.gate.baselines.base_runs import BaseRuns
+from harness.addons.gate.baselines.inheritance import has_lost_writes
+from harness.addons.gate.cases.other_releases import OtherReleaseRun
+from harness.addons.gate.cases.schedule import CaseSchedule
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.result import (
     FAULT_FREE_STAGES,
@@ -30,10 +29,11 @@ from harness.addons.gate.result import (
     group_failures,
     is_failed_run,
 )
+from harness.addons.gate.settings import GateSettings, PullRequest
 from harness.addons.gate.stages import Combination, GateStage, StageCase
 from harness.addons.gate.subject import Subject
-from harness.rehearsal._fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.case import Case
+from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import failure_key

@@ -16,7 +16,7 @@ from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import BadInput
-from harness.rehearsal._old_files import LEADS, OLD_FILES
+from harness.rehearsal.old_files import LEADS, OLD_FILES
 from harness.util.phrases import count_noun
 
 VERSION_PROFILES: tuple[Versions, ...] = (

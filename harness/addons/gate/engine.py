@@ -7,21 +7,20 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from harness.addons.gate._baselines.base_runs import BaseRuns
-from harness.addons.gate._baselines.compare import (
+from harness.addons.gate._exemptions import PlanExemptions
+from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
+from harness.addons.gate._exposure import find_exposures
+from harness.addons.gate._stage_runner import GateProgressCallback as GateProgressCallback  # noqa: PLC0414
+from harness.addons.gate._stage_runner import StageRun as StageRun  # noqa: PLC0414
+from harness.addons.gate._stage_runner import StageRunner as StageRunner  # noqa: PLC0414
+from harness.addons.gate._step_locations import add_step_locations, describe_for_python
+from harness.addons.gate.baselines.base_runs import BaseRuns
+from harness.addons.gate.baselines.compare import (
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
-from harness.addons.gate._exemptions import PlanExemptions
-from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
-from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._settings import GateSettings as GateSettings  # noqa: PLC0414
-from harness.addons.gate._stage_runner import GateProgressCallback as GateProgressCallback  # noqa: PLC0414
-from harness.addons.gate._stage_runner import StageRun as StageRun  # noqa: PLC0414
-from harness.addons.gate._stage_runner import StageRunner as StageRunner  # noqa: PLC0414
-from harness.addons.gate._step_locations import add_step_locations, describe_for_python
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.first_failure import add_first_failure
 from harness.addons.gate.real_replay import replay_failure
@@ -31,20 +30,21 @@ from harness.addons.gate.result import (
     GateResult,
 )
 from harness.addons.gate.runbook_names import RunbookNames
+from harness.addons.gate.settings import GateSettings as GateSettings  # noqa: PLC0414
 from harness.addons.gate.stages import build_plan_stages, partition_clusters, select_applicable_clusters
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader
-from harness.addons.runbooks.execution._exports.operators import UnsupportedExport
+from harness.addons.runbooks.execution.exports.operators import UnsupportedExport
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
-from harness.cluster._runs.explanation import Explanation, StepReference
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.runs.explanation import Explanation, StepReference
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
-from harness.rehearsal._ovs_bugs import explain_ovs_bug
-from harness.rehearsal._waiver import find_waived_steps
 from harness.rehearsal.case import Case
+from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.waiver import find_waived_steps
 from harness.util.signals import Halted, allow_interruption
 from harness.util.tagged_text import find_tag
 

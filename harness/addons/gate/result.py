@@ -5,32 +5,32 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from harness.addons.cmdline._helm.charts import Assumption
-from harness.addons.gate._cases.other_releases import OtherReleaseRun
-from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
+from harness.addons.cmdline.helm.charts import Assumption
 from harness.addons.gate._exemptions import CANNOT_RESUME
 from harness.addons.gate._exposure import ClusterExposure
 from harness.addons.gate._lint_levels import demote_guesses
-from harness.addons.gate._not_simulated import explain_not_simulated, select_errors
 from harness.addons.gate._scripts.bash_check import BashCheck
+from harness.addons.gate.cases.other_releases import OtherReleaseRun
+from harness.addons.gate.cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
+from harness.addons.gate.not_simulated import explain_not_simulated, select_errors
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
-from harness.cluster._ovs_restart.counting import SwitchRestarts, find_worst_restarts
-from harness.cluster._runs.explanation import Explanation
-from harness.cluster._runs.symptom import with_symptom
+from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
-from harness.rehearsal._fault_free_rules import has_unaccepted_stall
-from harness.rehearsal._skipped_handovers import SkippedHandovers
-from harness.rehearsal._stall_limit import select_stall_limit
+from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.symptom import with_symptom
 from harness.rehearsal.case import Case
+from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.stall_limit import select_stall_limit
 from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import MAX_STALL_SECONDS as MAX_STALL_SECONDS  # noqa: PLC0414
-from harness.runner._explain import remedies
+from harness.runner.explain import remedies
 from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 

@@ -13,8 +13,6 @@ from itertools import product
 from math import inf
 from pathlib import Path
 
-from harness.addons.gate._not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
-from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate._scripts.backups import check_backups
 from harness.addons.gate._scripts.bash_check import (
     BashCheck,
@@ -28,14 +26,15 @@ from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, 
 from harness.addons.gate._scripts.node_discovery import check_initial_faults, discover_cluster
 from harness.addons.gate._scripts.summary import summarize_script_run
 from harness.addons.gate.branches import check_branches
+from harness.addons.gate.not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
+from harness.addons.gate.predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
-from harness.addons.lab._stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
+from harness.addons.lab.stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.runbooks import reader
-from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.execution.script_run import (
     INTERPRETED,
@@ -60,27 +59,28 @@ from harness.addons.runbooks.lint import (
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, WILL_FAIL, build_line_finding
 from harness.addons.runbooks.player import READING_SECONDS
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
+from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.addons.runbooks.tracer import find_script_branches
 from harness.cluster import CENTRAL
-from harness.cluster._runs.pod_stops import StopReason
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.runs.pod_stops import StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
-from harness.rehearsal._exposure import FailureCost
-from harness.rehearsal._skipped_handovers import SkippedHandovers
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
 from harness.rehearsal.search.fault_plans import order_in_rounds
+from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
-from harness.report._rehearsal.exposure_text import exposure_data, exposure_facts
-from harness.report._switch_text import format_run_restarts, format_switch_facts, serialize_restarts
 from harness.report.json_data import dump
+from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_facts
 from harness.report.rehearsal_text import event_log_lines, summary_data
-from harness.runner._explain.remedies import CHECK_BEFORE_STOP
+from harness.report.switch_text import format_run_restarts, format_switch_facts, serialize_restarts
+from harness.runner.explain.remedies import CHECK_BEFORE_STOP
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean

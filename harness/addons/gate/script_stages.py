@@ -12,25 +12,24 @@ from math import inf
 from pathlib import Path
 
 from harness.addons.gate import corpus_stage, script_campaign
-from harness.addons.gate._baselines.base_runs import BaseRuns
-from harness.addons.gate._baselines.compare import (
-    add_baseline_runs,
-    compare_steps_by_cluster,
-    make_baseline_runner,
-    merge_step_changes,
-)
-from harness.addons.gate._baselines.script import ProgramBaseline, RunbookBaseline
-from harness.addons.gate._baselines.step_changes import StepChanges
-from harness.addons.gate._cases.fault_order import Priority, describe_script_sites, order_faults
-from harness.addons.gate._cases.hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate._exposure import find_exposures
-from harness.addons.gate._not_simulated import drop_executed_lines
 from harness.addons.gate._scripts.controls import ScriptExemptions
 from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
 from harness.addons.gate._scripts.program_lab import infer_program_lab
 from harness.addons.gate._scripts.summary import summarize_script_run
+from harness.addons.gate.baselines.base_runs import BaseRuns
+from harness.addons.gate.baselines.compare import (
+    add_baseline_runs,
+    compare_steps_by_cluster,
+    make_baseline_runner,
+    merge_step_changes,
+)
+from harness.addons.gate.baselines.script import ProgramBaseline, RunbookBaseline
+from harness.addons.gate.baselines.step_changes import StepChanges
 from harness.addons.gate.branches import check_branches
+from harness.addons.gate.cases.fault_order import Priority, describe_script_sites, order_faults
+from harness.addons.gate.cases.hazards import explain_untested_hazards, list_observed_hazards
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.engine import (
     GateProgressCallback,
@@ -40,6 +39,7 @@ from harness.addons.gate.engine import (
     name_ovs_bugs,
     replay_on_real_servers,
 )
+from harness.addons.gate.not_simulated import drop_executed_lines
 from harness.addons.gate.result import FAILED, FailureMode, GateResult
 from harness.addons.gate.script_campaign import (
     FAULTS,
@@ -59,11 +59,11 @@ from harness.addons.gate.stages import (
 )
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.execution.script_recording import build_recording
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.player import READING_SECONDS
+from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec

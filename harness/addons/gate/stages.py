@@ -12,9 +12,9 @@ from functools import cache, partial
 from itertools import chain, islice
 from types import MappingProxyType
 
-from harness.addons.gate._cases.fault_order import Priority, describe_plan_sites, order_faults
-from harness.addons.gate._cases.hazards import list_new_node_hazards
-from harness.addons.gate._cases.selection import ALL_CASES, CaseSelection
+from harness.addons.gate.cases.fault_order import Priority, describe_plan_sites, order_faults
+from harness.addons.gate.cases.hazards import list_new_node_hazards
+from harness.addons.gate.cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
 from harness.addons.gate.corpus_stage import generate_corpus_cases, known_scenarios
 from harness.addons.gate.subject import Subject

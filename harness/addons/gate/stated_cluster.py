@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.addons.gate._config import ALL_USES, MAX_CONFIG_BYTES, SCOPE_KEY, GateConfig, Statement, load_config
+from harness.addons.gate.config import ALL_USES, MAX_CONFIG_BYTES, SCOPE_KEY, GateConfig, Statement, load_config
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.cluster.version_overrides import override_versions

@@ -21,20 +21,20 @@ from harness.addons.gate.cluster_matrix import (
     node_role,
     with_installation_settings,
 )
-from harness.addons.lab._stubs import Stub, get_stubs
+from harness.addons.lab.stubs import Stub, get_stubs
 from harness.addons.runbooks import lint, reader
-from harness.addons.runbooks._stated_size import apply_stated_size
-from harness.addons.runbooks.execution._exports.text import ExportedText
+from harness.addons.runbooks.execution.exports.text import ExportedText
 from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.addons.runbooks.formats.source_file import decode
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.reader import InferredCluster, Runbook, RunbookStep
+from harness.addons.runbooks.stated_size import apply_stated_size
 from harness.cluster import ClusterView, Versions
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
-from harness.procedures.planning._step_checks import find_permanent_refusals
+from harness.procedures.planning.step_checks import find_permanent_refusals
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.rehearsal import rebind

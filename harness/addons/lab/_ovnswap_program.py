@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE, CLUSTER_OPTIONS, split_arguments
+from harness.addons.cmdline.ovnswap_syntax import APPLIES_CHANGE, CLUSTER_OPTIONS, split_arguments
 from harness.addons.lab._status_program import require_kube_backend, run_status
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
@@ -18,15 +18,15 @@ from harness.cluster import health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
-from harness.procedures._stop import live
-from harness.procedures._stop.checks import check_deletion, is_allowed, resolve_nodes, select_members
-from harness.procedures._stop.replication_watch import ReplicationWatch
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
-from harness.report._stop_verdict import format_stop_verdict
+from harness.procedures.stop import live
+from harness.procedures.stop.checks import check_deletion, is_allowed, resolve_nodes, select_members
+from harness.procedures.stop.replication_watch import ReplicationWatch
+from harness.report.stop_verdict import format_stop_verdict
 from harness.runner.end_check import wait_until_settled
 from harness.runner.runner import Runner
-from harness.util._durations import parse_seconds
+from harness.util.durations import parse_seconds
 
 _STOP_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--wait", "--hold", "--output", "--accept-stall", "--quick", "--permanent"}
 _CHANGE_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--with", "--unattended", "--backups", "--journal", "--report"}

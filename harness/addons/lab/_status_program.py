@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 
-from harness.addons.cmdline._ovnswap_syntax import CLUSTER_OPTIONS, split_arguments
+from harness.addons.cmdline.ovnswap_syntax import CLUSTER_OPTIONS, split_arguments
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.errors import BadInput, ExitCode

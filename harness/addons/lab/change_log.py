@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from fake_kube.api_errors import Refusal
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.nodes import _helm
+from harness.addons.lab.nodes import helm
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
 from harness.addons.lab.protocols import LabCluster
 from harness.executor import LabExecutor
@@ -68,9 +68,9 @@ class ChangeLog:
             node, *args = [
                 arg
                 for arg in arguments[arguments.index(NODE_SHELL_NAMESPACE) + 1 :]
-                if arg not in ("-i", "--", _helm.START)
+                if arg not in ("-i", "--", helm.START)
             ] or [""]
-            if args[:1] == ["helm"] and args[-1] in (_helm.WAIT, _helm.ROLL_BACK, _helm.WAIT_FOR_ROLLBACK):
+            if args[:1] == ["helm"] and args[-1] in (helm.WAIT, helm.ROLL_BACK, helm.WAIT_FOR_ROLLBACK):
                 return  # This request belongs to the upgrade that is already recorded.
             text = " ".join(args if args[:1] == ["helm"] else ["ssh", node, *args[2 * (args[:2] == ["sh", "-c"]) :]])
         lines = tuple(int(frame) for frame in logged_arguments if frame.isdecimal())
@@ -84,7 +84,7 @@ class ChangeLog:
 
         Raise :class:`Refusal` if a fault makes the request fail, unless the client retries it (``is_retried``).
         """
-        is_change = _READ_ONLY_EXEC.search(description) is None and not _helm.is_read_only_request(description)
+        is_change = _READ_ONLY_EXEC.search(description) is None and not helm.is_read_only_request(description)
         self._change_count += is_change
         self.requests.append(
             request := RecordedRequest(self.cluster.now(), description, by, self._change_count * is_change, *self.call)

@@ -18,17 +18,17 @@ from fake_kube.api_errors import Refusal
 from harness.addons.cmdline import kubectl_options
 from harness.addons.cmdline.normalize import split_by_target
 from harness.addons.lab._ovnswap_program import run_ovnswap
-from harness.addons.lab._script_paths import SCRIPT_ROOT, choose_script_directory, join_path
-from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kubectl import InProcessKubectl, NeedsRealKubectl
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUIRED_FILE, Containers, NotRunning
-from harness.addons.lab.shell._tar import reject_tar
+from harness.addons.lab.script_paths import SCRIPT_ROOT, choose_script_directory, join_path
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
+from harness.addons.lab.shell.tar import reject_tar
+from harness.addons.lab.workloads import targets_absent_application
 
 HOME, CONTAINER_DB_DIRECTORY = SCRIPT_ROOT, "/etc/ovn"
 """The directory of the script and its files, and the database directory in an ovn-central container."""

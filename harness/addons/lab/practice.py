@@ -13,13 +13,13 @@ from harness.addons.lab.machine_events import Infrastructure
 from harness.addons.lab.nodes.backends import prepare as prepare  # noqa: PLC0414
 from harness.addons.lab.protocols import LabCluster
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
-from harness.cluster._missing_files import find_members_without_file, with_missing_files
-from harness.cluster._ovs_restart.counting import SwitchRestarts
-from harness.cluster._runs.actual_state import with_lab_reports
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.missing_files import find_members_without_file, with_missing_files
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.recording import MarkKind, Recording
+from harness.cluster.runs.actual_state import with_lab_reports
+from harness.cluster.runs.symptom import with_symptom
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import CATALOGUE, Grade

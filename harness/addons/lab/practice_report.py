@@ -12,10 +12,10 @@ from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.practice import PracticeResult
 from harness.cluster import DATABASES
 from harness.cluster.recording import RecordedAttempt, RecordedStep
-from harness.report._switch_text import format_run_restarts
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.svg import format_time
 from harness.report.run_outcome import client_lines, end_lines, summary_table
+from harness.report.switch_text import format_run_restarts
 from harness.report.wording import format_margin
 from harness.util.quoting import clean
 

@@ -14,8 +14,8 @@ from harness.addons.pasted.kubectl_tables import PodRow
 from harness.addons.pasted.outage_facts import is_log_command, is_runtime_log_command, split_by_pod
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand
 from harness.cluster import CENTRAL
-from harness.cluster._logs.certificates import parse_bundle_digest, parse_chain_check
-from harness.cluster._logs.evidence import (
+from harness.cluster.logs.certificates import parse_bundle_digest, parse_chain_check
+from harness.cluster.logs.evidence import (
     Certificate,
     ChainCheck,
     Evidence,
@@ -25,7 +25,7 @@ from harness.cluster._logs.evidence import (
     is_unrelated_to_start,
     parse_certificate,
 )
-from harness.cluster._logs.lines import Message, Severity, add_handshake_peers, has_log_level, parse_log_line
+from harness.cluster.logs.lines import Message, Severity, add_handshake_peers, has_log_level, parse_log_line
 
 _CERTIFICATE_COMMAND = re.compile(r"/var/run/tls/|kube-ovn-tls")
 _VERIFY_ERROR = re.compile(r"error (?:\d+ at \d+ depth lookup|\S+: verification failed)")

@@ -8,8 +8,8 @@ from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
 from harness.addons.pasted.transcript import CommandSection, ParsedCommand
-from harness.cluster._logs.lines import Message, Severity, shorten
-from harness.cluster._logs.pod_messages import describe_termination, describe_waiting
+from harness.cluster.logs.lines import Message, Severity, shorten
+from harness.cluster.logs.pod_messages import describe_termination, describe_waiting
 
 POD_MESSAGES = "go-template=MESSAGES"
 """The end of the command under which collect.sh saves the messages of a pod that is not Ready."""

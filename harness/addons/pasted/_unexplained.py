@@ -10,7 +10,7 @@ from harness.addons.pasted.installation import DEFAULT_DATABASE_DIRECTORY, DEFAU
 from harness.addons.pasted.merge import KnownCluster, merge_facts
 from harness.cluster import CENTRAL, ClusterView, Fact, Workload
 from harness.errors import BadInput, OvnswapError
-from harness.procedures.diagnosis.conditions._wrong_values import UNEXPLAINED_STATE
+from harness.procedures.diagnosis.conditions.wrong_values import UNEXPLAINED_STATE
 
 _ADVICE = (
     "if the cluster was changing, or the input is from different times, capture it again. "

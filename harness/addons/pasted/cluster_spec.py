@@ -19,16 +19,16 @@ from datetime import datetime
 from pathlib import Path
 from typing import Protocol
 
-from harness.addons.pasted._truncation import trim_truncated
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
+from harness.addons.pasted.truncation import trim_truncated
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
-from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.running_releases import select_simulated_release
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
     CHART_V2_VERSION_COMPATIBILITY,
@@ -42,7 +42,7 @@ from harness.errors import BadInput, Refused
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers
-from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
+from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.util.tagged_text import has_tag
 from harness.util.text_files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan

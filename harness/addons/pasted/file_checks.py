@@ -12,8 +12,8 @@ from harness.addons.pasted.raft_status import StatusResponse
 from harness.addons.pasted.server_reports import NodeResolver
 from harness.addons.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
 from harness.cluster import Database, Report
-from harness.cluster._missing_files import NOT_LISTED
 from harness.cluster.file_check import NO_RECORDS_MESSAGE, reports_damage, with_file_damage
+from harness.cluster.missing_files import NOT_LISTED
 from harness.cluster.symptoms import Symptom, SymptomKind
 
 _FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*(?:kube-?)?ovn(?:-db|-data)?/|\./)?ovn([ns]b)_db\.db(?![\w.-])")

@@ -1,4 +1,4 @@
-"""Interpret well-known log lines of ovsdb-server and ovn-central. :mod:`harness.cluster._logs` rates the others."""
+"""Interpret well-known log lines of ovsdb-server and ovn-central. :mod:`harness.cluster.logs` rates the others."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster._logs.lines import MEANINGS
+from harness.cluster.logs.lines import MEANINGS
 
 
 @dataclass(frozen=True, slots=True)

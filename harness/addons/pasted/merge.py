@@ -42,9 +42,9 @@ from harness.addons.pasted.staleness import ClassifiedRemarks, classify_remarks
 from harness.addons.pasted.symptoms import resolve_symptoms
 from harness.addons.pasted.transcript import InputLocation
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
-from harness.cluster._file_source import FileSource
-from harness.cluster._missing_files import find_members_without_file, with_missing_files
 from harness.cluster.addresses import host_of, join_list
+from harness.cluster.file_source import FileSource
+from harness.cluster.missing_files import find_members_without_file, with_missing_files
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE

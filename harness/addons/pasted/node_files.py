@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from harness.addons.pasted._node_output import END, classify_lines, find_inconsistent_line, has_checksum
 from harness.addons.pasted.transcript import CommandSection, InputLocation
 from harness.cluster import DATABASES, ClusterView, DatabaseCopy, Fact, NodeFiles, health
-from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file, parse_reading
+from harness.cluster.file_source import FileSource
 
 HEADING = "ovnswap-node-files"
 """The command that the script prints above its output."""

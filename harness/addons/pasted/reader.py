@@ -16,16 +16,16 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.addons.pasted._collections import unwrap
-from harness.addons.pasted._truncation import TrimmedInput, trim_truncated
 from harness.addons.pasted._unexplained import describe_unexplained, explain_error
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, check_one_cluster, gather_facts
 from harness.addons.pasted.installation import check_overrides
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
 from harness.addons.pasted.transcript import InputProblem, Text
+from harness.addons.pasted.truncation import TrimmedInput, trim_truncated
 from harness.cluster import CENTRAL, DATABASES
 from harness.errors import BadInput, Refused
-from harness.procedures.diagnosis.conditions._truncated_input import describe_truncation
+from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
 from harness.util.tagged_text import has_tag
 
 __all__ = ["KnownCluster", "Text", "Unread", "gather_facts", "read_cluster"]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.addons.cmdline._helm.chart_source import CHART_FILES
-from harness.addons.cmdline._helm.charts import ChartUpgrade, read_upgrade
-from harness.addons.cmdline._helm.command import parse_helm_command
-from harness.addons.cmdline._helm.values import SHOWN_VALUES_VARIABLE
+from harness.addons.cmdline.helm.chart_source import CHART_FILES
+from harness.addons.cmdline.helm.charts import ChartUpgrade, read_upgrade
+from harness.addons.cmdline.helm.command import parse_helm_command
+from harness.addons.cmdline.helm.values import SHOWN_VALUES_VARIABLE
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes
 from harness.addons.lab.shell.interpreter import Shell
 

@@ -11,10 +11,10 @@ from itertools import takewhile
 from operator import eq
 
 from harness.addons.cmdline import detect
-from harness.addons.cmdline._helm.charts import ChartUpgrade
-from harness.addons.cmdline._helm.errors import RejectedByHelm, UnsupportedHelmInput
-from harness.addons.cmdline._version_changes import describe_version_change
+from harness.addons.cmdline.helm.charts import ChartUpgrade
+from harness.addons.cmdline.helm.errors import RejectedByHelm, UnsupportedHelmInput
 from harness.addons.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
+from harness.addons.cmdline.version_changes import describe_version_change
 from harness.addons.lab.shell.interpreter import Shell
 from harness.addons.runbooks._helm_commands import read_traced_upgrade
 from harness.addons.runbooks.formats.source_file import Heading

@@ -19,8 +19,8 @@ from harness.addons.runbooks.name_mapping import ExampleCluster, is_placeholder
 from harness.addons.runbooks.sections import ProcedureSection
 from harness.addons.runbooks.to_steps import find_target
 from harness.cluster import DATABASES, Database
-from harness.cluster._duplicate_nodes import find_duplicate_node
 from harness.cluster.addresses import is_ip, split_list
+from harness.cluster.duplicate_nodes import find_duplicate_node
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec, ServerId
 

@@ -12,10 +12,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from harness.addons.cmdline import bash_grammar
-from harness.addons.cmdline._helm.charts import replace_member_list
+from harness.addons.cmdline.helm.charts import replace_member_list
 from harness.addons.cmdline.normalize import normalize_command, strip_wrappers
 from harness.addons.cmdline.read_only import is_irrelevant_command
-from harness.addons.lab._stubs import Stub, replace_stubbed_files
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import (
@@ -27,6 +26,7 @@ from harness.addons.lab.operator_shell import (
     run_to_completion,
 )
 from harness.addons.lab.shell.interpreter import Ended, Input, ProgramCall, Shell, ShellProgram, Streams, Unknown
+from harness.addons.lab.stubs import Stub, replace_stubbed_files
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
 from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE

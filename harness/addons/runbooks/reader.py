@@ -14,8 +14,8 @@ from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from harness.addons.cmdline import detect
-from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
-from harness.addons.lab._stubs import Stub, get_stubs
+from harness.addons.cmdline.ovnswap_syntax import APPLIES_CHANGE
+from harness.addons.lab.stubs import Stub, get_stubs
 from harness.addons.runbooks import infer_cluster
 from harness.addons.runbooks.command_table import (
     PLUGIN_RESTORE,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from harness.addons.cmdline._helm.charts import ChartUpgrade, KnownHarm
+from harness.addons.cmdline.helm.charts import ChartUpgrade, KnownHarm
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS
 from harness.addons.runbooks.command_table import (
     UNKNOWN_HOST,

@@ -16,10 +16,9 @@ from typing import NamedTuple
 
 from harness import executors
 from harness.addons.cmdline import bash_grammar
-from harness.addons.cmdline._ovnswap_syntax import APPLIES_CHANGE
 from harness.addons.cmdline.normalize import normalize_command, split_by_target
+from harness.addons.cmdline.ovnswap_syntax import APPLIES_CHANGE
 from harness.addons.cmdline.read_only import is_filter, is_irrelevant_command
-from harness.addons.lab._stubs import Stub
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import Over, ScriptClock
 from harness.addons.lab.nodes.backends import prepare
@@ -29,8 +28,8 @@ from harness.addons.lab.shell import interpreter
 from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.filesystem import FileTree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Shell, ShellProgram, Unknown
+from harness.addons.lab.stubs import Stub
 from harness.addons.runbooks import command_table
-from harness.addons.runbooks._stub_rules import suggest_stubs
 from harness.addons.runbooks.command_table import (
     DATABASE_FILE_NAMES,
     READ_ONLY_VERBS,
@@ -41,6 +40,7 @@ from harness.addons.runbooks.command_table import (
 from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.formats.source_file import Heading, SourceCommand, decode_placeholders, encode_placeholders
 from harness.addons.runbooks.player import RunbookInterpreter, is_piped_to_commands
+from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import find_addresses
 from harness.cluster.faults import Fault, FaultKind

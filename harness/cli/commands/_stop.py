@@ -12,21 +12,21 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig, snapshot
-from harness.cli.inputs._paths import has_path_syntax, select_input_paths, suggesting_path
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.options._acceptance import accept_option
+from harness.cli.inputs.paths import has_path_syntax, select_input_paths, suggesting_path
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, output_options, run_options, source_options
 from harness.cli.options.completion import complete_members
 from harness.cli.output import check_writable, print_message, write_with_fallback
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode, OvnswapError
-from harness.operations._node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
-from harness.procedures._stop import checks as stop_checks
-from harness.procedures._stop.live import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
-from harness.report._heartbeat import Heartbeat
-from harness.report._stop_verdict import format_stop_verdict
-from harness.util._durations import parse_seconds
+from harness.operations.node_stop import LOCK, StopRequest, check_cluster_stop, prepare_cluster_stop
+from harness.procedures.stop import checks as stop_checks
+from harness.procedures.stop.live import POLL_INTERVAL, check_live_stop, check_stop_quickly, prepare_stop
+from harness.report.heartbeat import Heartbeat
+from harness.report.stop_verdict import format_stop_verdict
+from harness.util.durations import parse_seconds
 
 MIN_HOLD_SECONDS, MAX_HOLD_SECONDS = 60, 86400
 """The range of ``--hold``. A shorter reservation could expire before the command has finished."""

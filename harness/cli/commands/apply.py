@@ -11,10 +11,10 @@ from harness.cli import change_output, suggestions
 from harness.cli.change_output import confirm_step, print_result, report_outcome, terminal_callbacks
 from harness.cli.commands._stop import apply_stop
 from harness.cli.inputs import kubeconfig, new_cluster, snapshot
-from harness.cli.inputs._default_releases import with_recorded_releases
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.default_releases import with_recorded_releases
 from harness.cli.inputs.lab_spec import build_lab_spec
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, run_options
 from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
 from harness.cli.options.values import ClusterOptions
@@ -24,7 +24,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Inconclusive, Interrupted, PlanStale, StepFailed, StoppedSafe
 from harness.executor import Executor
-from harness.operations._backups.restore_difference import with_comparison
+from harness.operations.backups.restore_difference import with_comparison
 from harness.operations.changes import apply_change
 from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
 from harness.operations.replan import replan

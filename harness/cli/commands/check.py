@@ -11,10 +11,10 @@ import click
 from harness.cli.change_output import read_receipt
 from harness.cli.commands._stop import check_stop
 from harness.cli.inputs import kubeconfig
-from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.collected import refusing_collected_state
 from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import FILE, combine_options, files_argument, output_options, source_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import check_writable, print_message, write
@@ -24,17 +24,17 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.operations import connection
-from harness.operations._backups.port_checks import preview_ports
-from harness.operations._backups.restore_difference import with_comparison
 from harness.operations.apply import REQUIRED_ROLES
+from harness.operations.backups.port_checks import preview_ports
+from harness.operations.backups.restore_difference import with_comparison
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import inspect_cluster
 from harness.operations.replan import rehearsal_advice, replan, require_rehearsal
-from harness.procedures._notes.installer import find_tool_to_suspend
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input, storage
+from harness.procedures.notes.installer import find_tool_to_suspend
 from harness.procedures.plan import Plan
-from harness.procedures.planning._step_checks import SIMULATION
+from harness.procedures.planning.step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
 from harness.rehearsal import receipt
 from harness.rehearsal.durations import estimate_durations, format_minutes

@@ -8,8 +8,8 @@ import click
 
 from harness.addons.pasted.collect import node_script, redact, script
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs._paths import expand_directories
 from harness.cli.inputs.files import TextFiles, display_name
+from harness.cli.inputs.paths import expand_directories
 from harness.cli.output import check_writable, write
 from harness.errors import BadInput
 

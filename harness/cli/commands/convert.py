@@ -8,7 +8,7 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.output import write
-from harness.operations._backups.files import convert_backup
+from harness.operations.backups.files import convert_backup
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
 

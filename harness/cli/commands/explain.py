@@ -20,7 +20,7 @@ from harness.cli.output import check_writable, write
 from harness.errors import BadInput
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report._details import format_details, load_details, remove_links
+from harness.report.details import format_details, load_details, remove_links
 from harness.report.wrapping import wrap_text
 from harness.util.shipped import document_sections
 
@@ -169,7 +169,7 @@ def _explain_step(step: type[Step], rules: Iterable[SafetyRule]) -> Explanation:
 
 def _list_arguments(step: type[Step]) -> list[str]:
     """Return a list item for each argument of ``step``, with its default and the values that it accepts."""
-    from harness.procedures.steps._arguments import ARGUMENT_FORMS
+    from harness.procedures.steps.arguments import ARGUMENT_FORMS
 
     items = []
     for field in fields(step):

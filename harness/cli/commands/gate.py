@@ -12,15 +12,14 @@ from pathlib import Path
 import click
 
 from harness.addons.gate import corpus_stage, program_result
-from harness.addons.gate._baselines.approvals import (
+from harness.addons.gate.baselines.approvals import (
     APPROVALS_FILE,
     PullRequestApproval,
     apply_approvals,
     parse_approvals,
 )
-from harness.addons.gate._cases.selection import CaseSelection, Shard
-from harness.addons.gate._config import CONFIG_FILE, GateConfig
-from harness.addons.gate._settings import PullRequest
+from harness.addons.gate.cases.selection import CaseSelection, Shard
+from harness.addons.gate.config import CONFIG_FILE, GateConfig
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult
@@ -36,31 +35,32 @@ from harness.addons.gate.report.mutants import format_mutation_scores, mutants_d
 from harness.addons.gate.report.page import gate_page
 from harness.addons.gate.report.text import format_gate_report, gate_data, overall_verdict
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
+from harness.addons.gate.settings import PullRequest
 from harness.addons.gate.subject import (
     Subject,
     match_built_in_procedures,
 )
-from harness.addons.lab._stubs import Stub, use_stubs
+from harness.addons.lab.stubs import Stub, use_stubs
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
-from harness.cli.inputs._changed_settings import ChangedSettings, has_changed_settings
-from harness.cli.inputs._gate_input import GateInput, build_program, load_input, load_subjects
-from harness.cli.inputs._paths import is_existing_input
 from harness.cli.inputs.changed_files import select_procedures
+from harness.cli.inputs.changed_settings import ChangedSettings, has_changed_settings
+from harness.cli.inputs.gate_input import GateInput, build_program, load_input, load_subjects
+from harness.cli.inputs.paths import is_existing_input
 from harness.cli.inputs.programs import (
     is_saved_plan,
     read_bytes,
     read_file,
 )
-from harness.cli.options._gate import GateOptions as GateOptions  # noqa: PLC0414
-from harness.cli.options._gate import OptionResolver, find_ignored_config, list_cluster_files, load_gate_config
-from harness.cli.options._stall import max_stall_option
-from harness.cli.options._stubs import load_stubs, stub_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
+from harness.cli.options.gate import GateOptions as GateOptions  # noqa: PLC0414
+from harness.cli.options.gate import OptionResolver, find_ignored_config, list_cluster_files, load_gate_config
+from harness.cli.options.stall import max_stall_option
+from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
     PROGRESS_INTERVAL,
     check_writable,

@@ -14,14 +14,12 @@ import click
 from harness.cli.change_output import terminal_callbacks
 from harness.cli.inputs import kubeconfig, snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, source_options
 from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, _northd_lock, nb_leader, rollout_order
-from harness.cluster._reversible import MEMBERSHIP_VERBS
-from harness.cluster._transfer_risk import can_transfer_stop_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, nb_leader, northd_lock, rollout_order
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.client_ports.problems import (
     MANUAL_CHECK,
@@ -31,17 +29,19 @@ from harness.cluster.client_ports.problems import (
 )
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
+from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply
-from harness.operations._backups.rebuild_progress import add_initial_progress
-from harness.operations._custom.local_commands import allow_commands
-from harness.operations._custom.start_checks import add_start_checks
-from harness.operations._custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.apply import check_release
+from harness.operations.backups.rebuild_progress import add_initial_progress
+from harness.operations.custom.local_commands import allow_commands
+from harness.operations.custom.start_checks import add_start_checks
+from harness.operations.custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.execution import create_run_record
-from harness.procedures._custom.pending_steps import PendingSteps
-from harness.procedures._notes.timing import NoteTiming, select_notes
+from harness.procedures.custom.pending_steps import PendingSteps
+from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, compute_safe_points
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
@@ -57,15 +57,15 @@ from harness.procedures.steps import (
     SetAside,
     Step,
 )
-from harness.procedures.steps._transfer import can_transfer
 from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
-from harness.report._exports.guarded_commands import move_leader_off
-from harness.report._exports.leader_files import check_leader_files
-from harness.report._exports.rollback import Rollback, find_rollbacks, format_standalone
-from harness.report._port_text import format_port_lines
+from harness.procedures.steps.transfer import can_transfer
+from harness.report.exports.guarded_commands import move_leader_off
+from harness.report.exports.leader_files import check_leader_files
+from harness.report.exports.rollback import Rollback, find_rollbacks, format_standalone
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.plan_text import assign_phases
+from harness.report.port_text import format_port_lines
 from harness.report.text import check_lines
 from harness.report.wording import format_margin, short_subject
 from harness.runner import Progress, Runner
@@ -333,10 +333,10 @@ def _northd_handover_lines(step: Step, view: ClusterView) -> list[str]:
     if not isinstance(step, RollNextPod) or (central := view.workload(CENTRAL)) is None:
         return []
     victim = rollout_order.next_victim(view, central)
-    if victim is None or victim.node is None or not _northd_lock.is_handover_needed(view, [victim.node]):
+    if victim is None or victim.node is None or not northd_lock.is_handover_needed(view, [victim.node]):
         return []
-    _, incomplete = _northd_lock.partition_pods(view)
-    script = _northd_lock.build_northd_script(*_northd_lock.REQUEUE)
+    _, incomplete = northd_lock.partition_pods(view)
+    script = northd_lock.build_northd_script(*northd_lock.REQUEUE)
     # Where a transfer can stop the leader, the step's own commands choose the order of the two databases.
     commands = [] if can_transfer_stop_leader(view) else [move_leader_off(view, [victim.node], Database.SB)]
     commands += [in_pod(view, pod.name, f"sh -c {word(script)}") for pod in incomplete]

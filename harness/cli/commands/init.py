@@ -9,9 +9,9 @@ from pathlib import Path
 
 import click
 
-from harness.addons.gate._config import CONFIG_FILE, MAX_MEMBERS, format_config
+from harness.addons.gate.config import CONFIG_FILE, MAX_MEMBERS, format_config
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs._pytest_config import find_pytest_config
+from harness.cli.inputs.pytest_config import find_pytest_config
 from harness.cli.output import print_message
 from harness.errors import BadInput
 from harness.util.shipped import shipped_path

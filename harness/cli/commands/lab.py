@@ -19,8 +19,8 @@ import click
 from click.core import ParameterSource
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs._paths import is_existing_input
 from harness.cli.inputs.files import TextFiles
+from harness.cli.inputs.paths import is_existing_input
 from harness.cli.options.aliases import LAB_FAULT_ALIASES
 from harness.cli.options.common import FILE, PATH, lab_options
 from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
@@ -126,8 +126,8 @@ def lab(
         return
     with block_signals():
         from harness.cli.inputs import new_cluster
-        from harness.cli.inputs._default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
+        from harness.cli.inputs.default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.lab_spec import build_lab_spec
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
@@ -367,7 +367,7 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
     find the real ssh in its PATH.
     """
     with block_signals():
-        from harness.addons.lab._descendants import create_marker, terminate_descendants
+        from harness.addons.lab.descendants import create_marker, terminate_descendants
     marker = create_marker()
     running: subprocess.Popen[bytes] | None = None
     with handle_signals(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.

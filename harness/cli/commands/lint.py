@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from harness import executors
-from harness.addons.gate._not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
-from harness.addons.gate._predictions import PREDICTING_RULES, downgrade_predictions
+from harness.addons.gate.not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
+from harness.addons.gate.predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
@@ -25,8 +25,8 @@ from harness.cli.inputs.files import reject_cluster_file
 from harness.cli.inputs.new_cluster import open_lab
 from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
 from harness.cli.inputs.runbooks import lab_for_runbook
-from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.common import files_argument, output_options, source_options
+from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup
 from harness.cli.output import check_writable, print_message, write
 from harness.cluster import ClusterView

@@ -11,10 +11,10 @@ import click
 from harness.cli import suggestions
 from harness.cli._restore_exports import check_restore_export
 from harness.cli.inputs import kubeconfig
-from harness.cli.inputs._collected import refusing_collected_state
 from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.collected import refusing_collected_state
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
@@ -24,14 +24,14 @@ from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode
-from harness.operations._custom.start_checks import add_start_checks
+from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data
-from harness.report._exports.cluster_identity import ClusterIdentity
+from harness.report.exports.cluster_identity import ClusterIdentity
 from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
@@ -127,8 +127,8 @@ def _plan(
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
         if source.is_cluster and request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            from harness.operations._backups.port_checks import add_port_preview
-            from harness.operations._backups.restore_difference import with_comparison
+            from harness.operations.backups.port_checks import add_port_preview
+            from harness.operations.backups.restore_difference import with_comparison
 
             with kubeconfig.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)
@@ -154,7 +154,7 @@ def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Du
     times = estimate_durations(new_plan, view)
     if output_format not in ("sh", "md") or not times.longest_stalls:
         return times
-    from harness.addons.runbooks.execution._exports.stalls import with_export_stalls
+    from harness.addons.runbooks.execution.exports.stalls import with_export_stalls
     from harness.report.plan_markdown import render_runbook
     from harness.report.plan_script import render_script
 

@@ -13,28 +13,25 @@ import click
 from click.core import ParameterSource
 
 from harness import executors, tape
-from harness.addons.lab._stubs import describe_stubs, get_stubs
+from harness.addons.lab.stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.formats import source_file
 from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
 from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
-from harness.cli.inputs._default_releases import (
+from harness.cli.inputs.cluster_source import ClusterSource
+from harness.cli.inputs.default_releases import (
     report_older_releases,
     with_current_releases,
     with_recorded_releases,
     with_replayed_ovs,
 )
-from harness.cli.inputs._initial_leaders import select_leaders
-from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
+from harness.cli.inputs.initial_leaders import select_leaders
 from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.plan_size import with_plan_size
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.interrupts import START_TIME_KEY
-from harness.cli.options._sources import is_option_set
-from harness.cli.options._stall import max_stall_option
-from harness.cli.options._stubs import select_stubs, stub_option
 from harness.cli.options.aliases import ROLE_ALIASES, aliased_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
 from harness.cli.options.common import (
@@ -48,6 +45,9 @@ from harness.cli.options.common import (
     run_options,
 )
 from harness.cli.options.run import reconstruct_command
+from harness.cli.options.sources import is_option_set
+from harness.cli.options.stall import max_stall_option
+from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_request, add_verbs
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
@@ -60,22 +60,22 @@ from harness.operations.replan import rehearsal_advice
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
-from harness.rehearsal._fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
-from harness.rehearsal._ovs_bugs import explain_ovs_bug
-from harness.rehearsal._stall_limit import select_stall_limit
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.search import fault_plans
+from harness.rehearsal.stall_limit import select_stall_limit
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
-from harness.report._rehearsal.lab_origin import LabOrigin
-from harness.report._switch_text import format_run_restarts
-from harness.report._tested_releases import format_releases, serialize_releases
+from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
+from harness.report.switch_text import format_run_restarts
+from harness.report.tested_releases import format_releases, serialize_releases
 from harness.util.signals import block_signals
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ import click
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import details_option, files_argument, output_options, source_options
 from harness.cli.output import check_writable, show, write
 from harness.cli.suggestions import add_cluster_arguments

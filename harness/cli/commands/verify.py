@@ -8,16 +8,16 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig
-from harness.cli.options._acceptance import accept_option
+from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import cluster_options, details_option, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import BadInput, ExitCode
-from harness.operations._backups.files import describe_partial_result, verify_backups
-from harness.operations._verify.cluster import verify_cluster
-from harness.operations._verify.not_checked import describe_incomplete_result, list_unanswered
+from harness.operations.backups.files import describe_partial_result, verify_backups
+from harness.operations.verify.cluster import verify_cluster
+from harness.operations.verify.not_checked import describe_incomplete_result, list_unanswered
 from harness.report.text import format_checklist
 
 

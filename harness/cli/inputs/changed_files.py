@@ -13,15 +13,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.addons.cmdline.detect import reaches_cluster
-from harness.addons.gate._config import GateConfig
 from harness.addons.gate.cluster_matrix import FIRST_LEADS, VERSION_PROFILES, ClusterVariant
+from harness.addons.gate.config import GateConfig
 from harness.addons.gate.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import NotARunbook, find_called_files
-from harness.cli.inputs._changed_settings import ChangedSettings
 from harness.cli.inputs._file_readers import FileReaders, list_files
+from harness.cli.inputs.changed_settings import ChangedSettings
 from harness.cli.inputs.programs import is_saved_plan, read_bytes
 from harness.cli.output import print_message
 from harness.errors import BadInput, parsing_file

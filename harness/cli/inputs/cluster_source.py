@@ -15,8 +15,8 @@ from click.core import ParameterSource
 from harness import executors
 from harness.cli import suggestions
 from harness.cli.inputs import kubeconfig, stdin
-from harness.cli.inputs._paths import expand_directories, has_path_syntax
 from harness.cli.inputs.files import display_name
+from harness.cli.inputs.paths import expand_directories, has_path_syntax
 from harness.cli.inputs.stated_cluster import apply_stated_cluster
 from harness.cli.options.values import ClusterOptions, selected_versions
 from harness.cluster import Versions

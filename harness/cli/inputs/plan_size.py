@@ -7,7 +7,7 @@ from dataclasses import replace
 import click
 from click.core import ParameterSource
 
-from harness.addons.gate._config import MAX_MEMBERS
+from harness.addons.gate.config import MAX_MEMBERS
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.output import print_message
 from harness.cluster.procedure_names import PlanVerb, ProcedureName

@@ -10,10 +10,10 @@ import click
 from harness.addons.gate.cluster_matrix import with_installation_settings
 from harness.addons.gate.subject import request_for_plan, translate_plan
 from harness.addons.runbooks import reader
-from harness.cli.options._sources import is_option_set
+from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
-from harness.cluster._duplicate_nodes import check_distinct_nodes
+from harness.cluster.duplicate_nodes import check_distinct_nodes
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file

@@ -9,12 +9,12 @@ import click
 
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
 from harness.addons.runbooks import reader
-from harness.addons.runbooks._stated_size import apply_stated_size
 from harness.addons.runbooks.execution.script_run import SANDBOX
 from harness.addons.runbooks.formats.source_file import read_bytes
+from harness.addons.runbooks.stated_size import apply_stated_size
 from harness.cli.inputs.programs import ARGUMENTS
 from harness.cli.inputs.runbooks import lab_for_runbook
-from harness.cli.options._sources import is_option_set
+from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput

@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from harness.addons.pasted._truncation import trim_truncated
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.reader import Text, Unread, gather_facts, read_cluster
+from harness.addons.pasted.truncation import trim_truncated
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import TextFiles, display_name, reject_saved_plan

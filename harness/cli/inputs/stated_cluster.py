@@ -1,4 +1,4 @@
-"""Use the cluster in ovnswap.toml for the lab of a command. The gate has its own rules in ``options/_gate.py``.
+"""Use the cluster in ovnswap.toml for the lab of a command. The gate has its own rules in ``options/gate.py``.
 
 The stated values become the values of the options that the user has not set, so they have the same effect.
 """
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from harness.cli.options._sources import is_option_set
+from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec

@@ -9,7 +9,7 @@ import click
 
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
-from harness.util._durations import parse_seconds
+from harness.util.durations import parse_seconds
 
 at_least_option = click.option(
     "--at-least",

@@ -14,7 +14,7 @@ from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
-from harness.cluster._logs.acceptance import Acceptance
+from harness.cluster.logs.acceptance import Acceptance
 from harness.operations.settings import RunSettings, new_run_stamp
 from harness.operations.stop_control import StopConditions
 from harness.runner import Pace

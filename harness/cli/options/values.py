@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from harness.cluster import Versions
-from harness.cluster._logs.acceptance import Acceptance
+from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.cluster.version_overrides import override_versions
 

@@ -19,17 +19,17 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from harness.cluster import Database, Report, kube_objects
-from harness.cluster._runs.commands import CommandLog
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.names import CONTROLLER
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
+from harness.cluster.runs.commands import CommandLog
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
-from harness.executors._call_reports import enable_call_reports
+from harness.executors.call_reports import enable_call_reports
 from harness.executors.kind import lab_script
 from harness.executors.kind.faults import SUPPORTED_FAULTS, KindFaults
 from harness.executors.kind.lab_script import (

@@ -7,7 +7,7 @@ import os
 import shutil
 from pathlib import Path
 
-from harness.executors.kind import _host
+from harness.executors.kind import host
 from harness.util import extras
 from harness.util.shipped import shipped_path
 
@@ -19,7 +19,7 @@ DOCKER_TIMEOUT = 30
 
 def describe_missing() -> str | None:
     """Return every unmet requirement with its fix, separated by semicolons, or None if the backend can run."""
-    if problem := _host.find_platform_problem():
+    if problem := host.find_platform_problem():
         return problem
     problems = []
     if packages := [
@@ -30,7 +30,7 @@ def describe_missing() -> str | None:
         problems.append("ci/lab.sh not found: reinstall ovnswap")
     if shutil.which("docker") is None:
         problems.append("docker not found: sudo apt-get install docker.io")
-    elif problem := _host.find_docker_problem(DOCKER_TIMEOUT):
+    elif problem := host.find_docker_problem(DOCKER_TIMEOUT):
         problems.append(problem)
     # The kind binary is not a requirement, because it is downloaded or installed when the cluster is created.
     return "; ".join(problems) or None

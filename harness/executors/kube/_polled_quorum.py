@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 
 from harness.cluster import Database, Report
-from harness.cluster._runs.quorum import QuorumLog, QuorumReader, QuorumSample, sample_from_reports
+from harness.cluster.runs.quorum import QuorumLog, QuorumReader, QuorumSample, sample_from_reports
 
 MAX_OBSERVATION_GAP = 6.0
 """The longest time between two observations that counts as observed, in seconds.

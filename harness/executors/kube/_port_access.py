@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster._ports.owners import OwnerResource
+from harness.cluster.ports.owners import OwnerResource
 from harness.executor import Reply
 from harness.executors.backend import Object
 from harness.executors.kube import ovsdb_commands, permissions, pod_exec

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 
-from harness.cluster._ovs_restart.sb_remote import build_reconnect_command
+from harness.cluster.ovs_restart.sb_remote import build_reconnect_command
 from harness.executor import Reply
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient

@@ -14,21 +14,21 @@ from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
-from harness.cluster._logs.acceptance import Acceptance
-from harness.cluster._northd_lock import QUERY as NORTHD_QUERY
-from harness.cluster._northd_lock import build_northd_script
-from harness.cluster._ovs_restart.counting import RestartCounter, SwitchReader
-from harness.cluster._ovs_restart.sb_remote import OVS_APP
-from harness.cluster._ports.owners import OwnerResource
-from harness.cluster._runs.quorum import QuorumReader
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
+from harness.cluster.northd_lock import QUERY as NORTHD_QUERY
+from harness.cluster.northd_lock import build_northd_script
 from harness.cluster.northd_probe import QUERY, parse_interval
+from harness.cluster.ovs_restart.counting import RestartCounter, SwitchReader
+from harness.cluster.ovs_restart.sb_remote import OVS_APP
+from harness.cluster.ports.owners import OwnerResource
+from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.sizes import database_sizes
 from harness.cluster.status_precedence import resolve_poll
 from harness.cluster.view import OVS_POD_SELECTOR

@@ -6,7 +6,7 @@ after it has observed no renewal for a full lease duration, or if the holder was
 
 The Lease also stores the recent runs (:mod:`harness.cluster.run_record`), so that an interrupted run can be resumed
 from another machine. It can carry a stop request, which the holder reads at its next renewal. A node's stop
-holds the Lease without renewing it (:mod:`._reservation`).
+holds the Lease without renewing it (:mod:`.reservation`).
 """
 
 from __future__ import annotations

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
-from harness.cluster._backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION
-from harness.cluster._backups.installed_cluster import InstalledCluster
-from harness.cluster._backups.restore_scripts import STAGE
+from harness.cluster.backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION
+from harness.cluster.backups.installed_cluster import InstalledCluster
+from harness.cluster.backups.restore_scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file

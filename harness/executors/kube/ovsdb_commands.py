@@ -17,11 +17,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import Database, Report, backup_file, raft_status
-from harness.cluster._backups.copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
-from harness.cluster._backups.restore_scripts import TRANSACT
-from harness.cluster._file_cluster_id import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
-from harness.cluster._timeouts import extend_timeout
+from harness.cluster.backups.copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
+from harness.cluster.backups.restore_scripts import TRANSACT
+from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
 from harness.cluster.names import COPY_DIRECTORY
+from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, OvnswapError, StepFailed
 from harness.executor import Reply, strip_tool_output
 from harness.executors.kube import pod_exec

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterable
 
 from harness.cluster import DATABASES, Database, Report
-from harness.cluster._runs.quorum import QuorumLog, QuorumReader
+from harness.cluster.runs.quorum import QuorumLog, QuorumReader
 from harness.executors.ovsdb.container_runtime import ProcessRuntime
 
 

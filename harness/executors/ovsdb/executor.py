@@ -21,9 +21,8 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
-from harness.cluster._backups.copy_scripts import CONVERT, LOAD, TIMER_OPTION
-from harness.cluster._backups.restore_scripts import STAGE, TRANSACT
-from harness.cluster._runs.quorum import QuorumReader
+from harness.cluster.backups.copy_scripts import CONVERT, LOAD, TIMER_OPTION
+from harness.cluster.backups.restore_scripts import STAGE, TRANSACT
 from harness.cluster.chassis import delete_command
 from harness.cluster.client_ports.probes import TIMED_OUT
 from harness.cluster.client_ports.script import ATTEMPT_TIMEOUTS
@@ -32,6 +31,7 @@ from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKi
 from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
+from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, Inconclusive
 from harness.executor import Capability, Reply, Timing, strip_tool_output

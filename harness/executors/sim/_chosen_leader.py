@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.cluster import Database, health
 from harness.executor import LabExecutor
-from harness.executors._setup_transfers import setup_transfers
+from harness.executors.setup_transfers import setup_transfers
 from harness.executors.sim.container_runtime import SimulatedRuntime
 
 _TIMEOUT = 300.0

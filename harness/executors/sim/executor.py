@@ -11,18 +11,18 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
-from harness.cluster._runs.quorum import QuorumLog, QuorumReader
 from harness.cluster.client_ports.probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
 from harness.cluster.recording import RecordedMessage
+from harness.cluster.runs.quorum import QuorumLog, QuorumReader
 from harness.cluster.sizes import MIB
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import Capability, Reply, Timing
-from harness.executors._setup_transfers import is_setup_transfer
 from harness.executors.fake_kubernetes import FakeKubeExecutor
+from harness.executors.setup_transfers import is_setup_transfer
 from harness.executors.sim import database_files, message_trace
 from harness.executors.sim._chosen_leader import choose_leader
 from harness.executors.sim.client import SimulatedClient

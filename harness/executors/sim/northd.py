@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from fake_raft import Process
 from harness.cluster import Database
-from harness.cluster._northd_lock import ACTIVE_STATUS, NOT_CONNECTED
 from harness.cluster.addresses import split_list
+from harness.cluster.northd_lock import ACTIVE_STATUS, NOT_CONNECTED
 from harness.executor import Reply
 from harness.executors.sim._northd_connections import NorthdConnections
 from harness.executors.sim.container_runtime import SimulatedRuntime

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import split_list
+from harness.cluster.runs.symptom import with_symptom
 from harness.invariants._procedure.effects import kicked_host
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant

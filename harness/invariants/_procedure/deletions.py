@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, health
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import host_of
 from harness.cluster.problem_tags import ProblemKind, SetBy
+from harness.cluster.runs.symptom import with_symptom
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.util.tagged_text import tag

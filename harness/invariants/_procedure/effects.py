@@ -5,8 +5,8 @@ from __future__ import annotations
 from harness.cluster import CENTRAL, ClusterView, Database, ServerEntry, health, rollout_order
 from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Standing
-from harness.invariants._outages import StopMethod
 from harness.invariants.actions import STOP_SERVERS, OperatorAction
+from harness.invariants.outages import StopMethod
 
 
 def kicked_server(act: OperatorAction) -> ServerEntry | None:

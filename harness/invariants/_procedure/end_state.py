@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
-from harness.cluster._runs.symptom import with_symptom
-from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster.problem_tags import ProblemKind, SetBy, ValueMismatch
+from harness.cluster.runs.symptom import with_symptom
 from harness.cluster.saved_fields import has_temporary_min_ready, original_min_ready_seconds
+from harness.cluster.unqueried import find_unqueried_voters
 from harness.invariants.base import EndState, Grade, Invariant
 from harness.util.tagged_text import tag
 

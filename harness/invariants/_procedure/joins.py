@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.addresses import host_of
+from harness.cluster.runs.symptom import with_symptom
 from harness.invariants._procedure.effects import kicked_host, kicks_stale_member
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import Grade, Invariant

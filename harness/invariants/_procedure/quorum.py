@@ -6,11 +6,10 @@ import math
 from collections.abc import Iterable, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.quorum import QuorumSample, sample_from_view
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
-from harness.invariants._outages import ServerOutage, StopMethod, StopRequest
+from harness.cluster.runs.quorum import QuorumSample, sample_from_view
+from harness.cluster.runs.symptom import with_symptom
 from harness.invariants._procedure.effects import (
     current_standing,
     find_stop_method,
@@ -21,6 +20,7 @@ from harness.invariants._procedure.effects import (
 from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault
 from harness.invariants.actions import OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
 from harness.util.tagged_text import tag
 

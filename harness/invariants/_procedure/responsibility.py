@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.forecast import Standing
-from harness.invariants._fault_history import STOPPING_FAULTS
-from harness.invariants._outages import Server, ServerOutage, StopMethod
+from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants._procedure.effects import current_standing
+from harness.invariants.fault_history import STOPPING_FAULTS
+from harness.invariants.outages import Server, ServerOutage, StopMethod
 from harness.invariants.run_context import RunContext
 
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod
-from harness.cluster._logs.acceptance import Acceptance
-from harness.cluster._logs.evidence import (
+from harness.cluster.logs.acceptance import Acceptance
+from harness.cluster.logs.evidence import (
     CERTIFICATE_FILES,
     Evidence,
     drop_repetitions,
@@ -17,12 +17,12 @@ from harness.cluster._logs.evidence import (
     is_unrelated_to_start,
     parse_certificate,
 )
-from harness.cluster._logs.lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
+from harness.cluster.logs.lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.errors import OvnswapError
 from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput, read_pods
-from harness.operations._verify.served_cluster import describe_empty_nb
+from harness.operations.verify.served_cluster import describe_empty_nb
 from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
 from harness.procedures.steps.client_ports import probe_members
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from harness.cluster import DATABASES, Pod
-from harness.cluster._logs import certificates
-from harness.cluster._logs.evidence import ChainCheck
+from harness.cluster.logs import certificates
+from harness.cluster.logs.evidence import ChainCheck
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

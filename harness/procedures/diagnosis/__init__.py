@@ -14,7 +14,7 @@ from harness.cluster import ClusterView
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.diagnosis.base import Condition, Files, Finding
 from harness.procedures.diagnosis.conditions import CATALOGUE, access
-from harness.procedures.diagnosis.conditions._wrong_values import find_overriding_finding
+from harness.procedures.diagnosis.conditions.wrong_values import find_overriding_finding
 
 
 def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
-from harness.cluster._logs.acceptance import RECENT_ERROR
-from harness.cluster._logs.evidence import Evidence
-from harness.cluster._logs.lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
 from harness.cluster.addresses import host_of
 from harness.cluster.kube_objects import canonical_address
+from harness.cluster.logs.acceptance import RECENT_ERROR
+from harness.cluster.logs.evidence import Evidence
+from harness.cluster.logs.lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
 
 _ACCEPTED = "accepted with --accept-finding"
 

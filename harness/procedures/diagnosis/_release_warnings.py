@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.cluster._running_releases import find_central_releases, find_failing_controller_release
-from harness.cluster._unexamined import describe_unexamined, find_unexamined
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import WARN, Check
+from harness.cluster.running_releases import find_central_releases, find_failing_controller_release
+from harness.cluster.unexamined import describe_unexamined, find_unexamined
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 

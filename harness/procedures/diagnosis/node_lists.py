@@ -10,17 +10,17 @@ import json
 from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
-from harness.cluster._ovs_restart.deferred_lists import can_defer
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
+from harness.cluster.ovs_restart.deferred_lists import can_defer
 from harness.cluster.saved_fields import has_temporary_min_ready
-from harness.procedures.diagnosis._advice_forecast import (
+from harness.procedures.diagnosis._step_commands import format_commands
+from harness.procedures.diagnosis.advice_forecast import (
     describe_stall,
     passes_forecast,
     starts_rollout,
     undoes_rollout,
 )
-from harness.procedures.diagnosis._step_commands import format_commands
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, Scale, SetEnv, Step, StopCentral, Unlabel
 from harness.util.quoting import word
 

@@ -22,21 +22,21 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
-from harness.cluster._ovs_restart.deferred_lists import can_defer, find_deferred
-from harness.cluster._running_releases import find_central_releases, find_deleting_release
-from harness.cluster._unqueried import find_unqueried_voters
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.cluster.problem_tags import ForeignServer, ProblemKind
+from harness.cluster.running_releases import find_central_releases, find_deleting_release
+from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.advice_tags import (
     UnresponsivePod,
 )
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
-from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
-from harness.procedures.diagnosis._upgrades import advise_upgrade
+from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
+from harness.procedures.diagnosis.upgrades import advise_upgrade
 from harness.util.phrases import count_noun, join_names
 from harness.util.tagged_text import has_tag, tag
 

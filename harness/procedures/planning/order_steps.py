@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, rollout_order
-from harness.cluster._running_releases import find_deleting_release
+from harness.cluster.running_releases import find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
 from harness.procedures.planning._order import from_view

@@ -17,7 +17,7 @@ from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, forecast_steps
-from harness.procedures.planning._step_checks import FILES_KEPT, applies_to_other_steps, find_permanent_refusals
+from harness.procedures.planning.step_checks import FILES_KEPT, applies_to_other_steps, find_permanent_refusals
 from harness.procedures.planning.validation import check_quorum_forecast, check_reserved_label
 from harness.procedures.python_procedure import ProcedureError, PythonProcedure
 from harness.procedures.steps import (

@@ -8,7 +8,7 @@ from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
-from harness.procedures.steps._restore import FollowUp
+from harness.procedures.steps.restore import FollowUp
 from harness.util.tagged_text import tag
 
 _NO_COMPACTION_NOTE = (

@@ -9,7 +9,6 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.procedures import diagnosis
 from harness.procedures.advice_tags import Advice
-from harness.procedures.diagnosis._upgrades import detect_unfinished_upgrade
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import (
     client_ports,
@@ -20,9 +19,10 @@ from harness.procedures.diagnosis.conditions import (
     symptoms,
     tls,
 )
-from harness.procedures.diagnosis.conditions._logged_faults import detect_plan_warnings
+from harness.procedures.diagnosis.conditions.logged_faults import detect_plan_warnings
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup, check_readiness_after_kick
 from harness.procedures.diagnosis.unread_files import check_readable
+from harness.procedures.diagnosis.upgrades import detect_unfinished_upgrade
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.steps import ClearFiles, ForgetNode, KeepPodForLast, Label, Unlabel

@@ -10,13 +10,11 @@ shows how to use the steps in your own procedure. ``ovnswap explain STEP`` print
 
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
-from harness.procedures.steps._command import RunCommand
-from harness.procedures.steps._compaction import CompactLog
-from harness.procedures.steps._ports import RemoveOutdatedPorts
 from harness.procedures.steps._reconnect import ReconnectAgents
-from harness.procedures.steps._restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
+from harness.procedures.steps.command import RunCommand
+from harness.procedures.steps.compaction import CompactLog
 from harness.procedures.steps.documented import (
     CheckDirectory,
     CheckStatus,
@@ -48,6 +46,7 @@ from harness.procedures.steps.manual import (
     UseConverted,
 )
 from harness.procedures.steps.nodes import AwaitPodOn, ClearFiles, ConfirmAddresses, ConfirmEnd
+from harness.procedures.steps.ports import RemoveOutdatedPorts
 from harness.procedures.steps.raft import AwaitInOrder, AwaitNotReady, Backup, Remove
 from harness.procedures.steps.recover import (
     AwaitBootstrap,
@@ -60,6 +59,7 @@ from harness.procedures.steps.recover import (
     StopCentral,
 )
 from harness.procedures.steps.repair import AwaitReturn, AwaitVoter, RemoveStale, RestartPod, SetAside
+from harness.procedures.steps.restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.retire import DrainNode, ForgetNode, RemoveChassis, StopMachine
 from harness.procedures.steps.rollout import (
     KeepPodForLast,

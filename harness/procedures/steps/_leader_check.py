@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from harness.cluster import DATABASES, ClusterView, Database, Pod, health, nb_leader
-from harness.cluster._transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected, is_transfer_safe
+from harness.cluster.transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected, is_transfer_safe
 from harness.errors import StepFailed
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, transfer_leadership_away

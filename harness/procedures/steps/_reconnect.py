@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import ClusterView, NodeFiles
-from harness.cluster._ovs_restart.sb_remote import OVS_APP, build_reconnect_command
+from harness.cluster.ovs_restart.sb_remote import OVS_APP, build_reconnect_command
 from harness.executor import Executor, Reply, find_agent_remotes
 from harness.procedures.steps.base import Step
 from harness.util.quoting import word

@@ -17,8 +17,8 @@ from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
-from harness.procedures.steps._arguments import normalize_arguments
 from harness.procedures.steps._origin import StepOrigin, find_origin
+from harness.procedures.steps.arguments import normalize_arguments
 from harness.util.quoting import word
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
@@ -174,7 +174,7 @@ class Step:
     def undo(self, view: ClusterView) -> str:
         """Return the command that undoes only this step, or else :attr:`undone`.
 
-        Whether that command is safe depends on the other steps, which ``report/_exports/rollback.py`` decides.
+        Whether that command is safe depends on the other steps, which ``report/exports/rollback.py`` decides.
         """
         return self.undone.format(self)
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
-from harness.cluster._backups.copy_scripts import PRINT_BACKUP, as_one_line
-from harness.cluster._transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
+from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.cluster.names import get_chart_container
+from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word

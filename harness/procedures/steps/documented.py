@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload, other_containers, rollout_order
-from harness.cluster._ovs_restart.unused_lists import is_unused
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.ovs_restart.unused_lists import is_unused
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout, set_env_in_all_containers
-from harness.procedures.steps import _rollout_forecast, kubectl_ko
+from harness.procedures.steps import kubectl_ko, rollout_forecast
 from harness.procedures.steps.base import (
     PlanPhase,
     Problem,
@@ -221,7 +221,7 @@ class Label(Step):
         return with_scheduled_pods(with_label(view, self.node, self.key, self.value))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=True)
+        return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=True)
 
 
 @dataclass(frozen=True)
@@ -272,7 +272,7 @@ class Unlabel(Step):
         return with_label(view, self.node, self.key, None)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=False)
+        return rollout_forecast.forecast_label_change(forecast, self.node, self.key, is_set=False)
 
 
 @dataclass(frozen=True)
@@ -325,7 +325,7 @@ class Scale(Step):
         )
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_scale(forecast, self.workload, self.replicas)
+        return rollout_forecast.forecast_scale(forecast, self.workload, self.replicas)
 
 
 @dataclass(frozen=True)
@@ -410,7 +410,7 @@ class SetEnv(Step):
         return frozenset({"paused", "minReadySeconds", "labels"}), written | {"raft nb", "raft sb"}
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_set_env(
+        return rollout_forecast.forecast_set_env(
             forecast, self.workload, self.variable, self.value, all_containers=self.all_containers
         )
 
@@ -449,7 +449,7 @@ class RolloutStatus(Step):
         return Reply(0, executor.wait(poll_rollout, timeout, f"the rollout of {self.workload}"))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_rollout_wait(forecast, self.workload)
+        return rollout_forecast.forecast_rollout_wait(forecast, self.workload)
 
 
 @dataclass(frozen=True)
@@ -471,7 +471,7 @@ class DeletePods(Step):
         return Reply(0, "\n".join(f'pod "{name}" deleted' for name in executor.delete_pods(self.app)))
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_pod_deletion(forecast, self.app)
+        return rollout_forecast.forecast_pod_deletion(forecast, self.app)
 
 
 @dataclass(frozen=True)

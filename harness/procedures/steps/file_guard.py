@@ -16,13 +16,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, Report, health
-from harness.cluster._file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
-from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.file_check import with_file_damage
+from harness.cluster.file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
+from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.errors import StepFailed
 from harness.executor import Executor, can_check_files, check_member_file, explain_unverified_file
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._warnings import report_warning
+from harness.procedures.steps.warnings import report_warning
 
 
 @dataclass(frozen=True)

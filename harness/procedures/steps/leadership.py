@@ -7,17 +7,17 @@ from dataclasses import dataclass
 from itertools import cycle
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, _northd_lock, health, nb_leader
-from harness.cluster._transfer_risk import can_transfer_stop_leader, select_databases
-from harness.cluster._unqueried import describe_missing_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
+from harness.cluster.transfer_risk import can_transfer_stop_leader, select_databases
+from harness.cluster.unqueried import describe_missing_leader
 from harness.executor import Executor
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._northd_handover import hand_over_before_stop
 from harness.procedures.steps._polling import poll_for
-from harness.procedures.steps._transfer import request_transfer as request_transfer  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, Problem
+from harness.procedures.steps.northd_handover import hand_over_before_stop
+from harness.procedures.steps.transfer import request_transfer as request_transfer  # noqa: PLC0414
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.
@@ -81,7 +81,7 @@ def _find_avoided_hosts(view: ClusterView, tied_nodes: Collection[str]) -> set[s
     """Return the hosts that should not lead while a member restarts, unless no other member is left."""
     avoided = {node.address for node in view.nodes if node.name in tied_nodes}
     live = health.live_hosts(view, Database.NB)
-    complete, _ = _northd_lock.partition_pods(view)
+    complete, _ = northd_lock.partition_pods(view)
     if not complete:
         # Only the outdated pods list the old node, and none of them could follow the other leader to the new node.
         avoided |= live.difference(view.node_ips)

@@ -15,7 +15,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
-from harness.procedures.steps import _rollout_forecast, command_lines
+from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps.base import Removal, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.projection import with_central_pods
@@ -214,7 +214,7 @@ class RestartRollout(Step):
         require_node_commands(executor).restart_rollout(self.kind, self.workload)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return _rollout_forecast.forecast_new_template(forecast, self.workload)
+        return rollout_forecast.forecast_new_template(forecast, self.workload)
 
 
 @dataclass(frozen=True)

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gitops, health
-from harness.cluster._ovs_restart.deferred_lists import can_defer, count_required_members
-from harness.cluster._ovs_restart.unused_lists import DPDK_DAEMONSET
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
+from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
+from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
 from harness.cluster.placement import find_unlabelled_members, is_reserved
 from harness.cluster.problem_tags import SetBy
 from harness.errors import BadInput, StepFailed

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView, Pod, Workload, rollout_order
-from harness.procedures.steps._command import RunCommand
 from harness.procedures.steps.base import Step
+from harness.procedures.steps.command import RunCommand
 from harness.util.quoting import Expression
 
 REPLACEMENT_SECONDS = 100.0

@@ -6,17 +6,17 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
-from harness.cluster._transfer_risk import can_transfer_stop_leader, is_transfer_safe
-from harness.cluster._unqueried import describe_missing_leader
 from harness.cluster.addresses import host_of
+from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_safe
+from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._northd_handover import follow_leaders
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
 from harness.procedures.steps.file_guard import is_running_member, require_leader_files, require_remaining_files
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
+from harness.procedures.steps.northd_handover import follow_leaders
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 

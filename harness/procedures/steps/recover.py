@@ -11,22 +11,22 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
-from harness.cluster._backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
-from harness.cluster._backups.installed_cluster import InstalledCluster
+from harness.cluster.backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
+from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, check_conversion
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._restore import CompareBackup as CompareBackup  # noqa: PLC0414
-from harness.procedures.steps._restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.documented import DeletePods
 from harness.procedures.steps.nodes import is_node_ready
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
+from harness.procedures.steps.restore import CompareBackup as CompareBackup  # noqa: PLC0414
+from harness.procedures.steps.restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import find_tag, tag
 

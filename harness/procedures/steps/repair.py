@@ -15,12 +15,12 @@ from functools import cache
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
-from harness.cluster._unqueried import describe_missing_leader, is_unqueried_voter
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import reason_to_keep_files, unread_files
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.cluster.problem_tags import ProblemKind, StaleMembers
+from harness.cluster.unqueried import describe_missing_leader, is_unqueried_voter
 from harness.cluster.view import MemberStatus, ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout

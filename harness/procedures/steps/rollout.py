@@ -35,9 +35,8 @@ from harness.cluster.placement import is_reserved
 from harness.cluster.problem_tags import SetBy
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
-from harness.procedures.steps import _rollout_forecast, command_lines
+from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps._leader_check import recheck_leaders
-from harness.procedures.steps._transfer import postpone_slow_transfers
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale
 from harness.procedures.steps.file_guard import require_intact_files, require_remaining_files
@@ -54,6 +53,7 @@ from harness.procedures.steps.projection import (
     with_central_pods,
 )
 from harness.procedures.steps.surplus_test import build_surplus_test
+from harness.procedures.steps.transfer import postpone_slow_transfers
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
 from harness.util.tagged_text import tag
@@ -162,7 +162,7 @@ class PauseRollout(Step):
         executor.pause(self.workload)
 
     def impact(self, forecast: Forecast) -> Impact:
-        return Impact(forecast, _rollout_forecast.update_rollout(forecast, self.workload, paused=True))
+        return Impact(forecast, rollout_forecast.update_rollout(forecast, self.workload, paused=True))
 
 
 def pause_rollout(executor: Executor, view: ClusterView, workload: str = CENTRAL) -> None:
@@ -213,7 +213,7 @@ class ResumeRollout(Step):
 
     def impact(self, forecast: Forecast) -> Impact:
         # The precondition ensures that no outdated pod is left to restart.
-        after = _rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
+        after = rollout_forecast.update_rollout(forecast, self.workload, paused=False, outdated=frozenset())
         return Impact(forecast, after)
 
 
@@ -724,8 +724,8 @@ class RollNextPod(Step):
 
     def impact(self, forecast: Forecast) -> Impact:
         impact = self._forecast_replacement(forecast)
-        after = _rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
-        return Impact(impact.during, _rollout_forecast.finish_rollout(after) if self.number == self.total else after)
+        after = rollout_forecast.update_rollout(impact.after, CENTRAL, paused=True)
+        return Impact(impact.during, rollout_forecast.finish_rollout(after) if self.number == self.total else after)
 
     def _forecast_replacement(self, forecast: Forecast) -> Impact:
         """Forecast the replacement of one pod. The new node can join only if NODE_IPS lists it."""

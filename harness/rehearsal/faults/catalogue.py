@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import Enum
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.addresses import host_of
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
+from harness.cluster.runs.actual_state import with_lab_reports
 from harness.errors import BadInput
 
 

@@ -16,9 +16,9 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
-from harness.executors._setup_transfers import transfer_for_setup
-from harness.rehearsal._old_files import LEADS, OLD_FILES, add_stopped_member
+from harness.executors.setup_transfers import transfer_for_setup
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, NamedFault
+from harness.rehearsal.old_files import LEADS, OLD_FILES, add_stopped_member
 
 SETTLE_SECONDS = 60.0
 """The simulated seconds that Kubernetes, Raft and the start script need to react to a fault."""

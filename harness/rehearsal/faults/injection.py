@@ -15,11 +15,11 @@ from functools import partial
 from typing import NoReturn, TypeVar, cast
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster._runs.commands import require_command_log
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import MarkKind
+from harness.cluster.runs.commands import require_command_log
 from harness.errors import BadInput, Inconclusive, StepFailed
 from harness.executor import LabExecutor, NodeCommands, WaitTimeout
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
@@ -29,15 +29,15 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue, partial_heal, second_operator
-from harness.rehearsal.faults._tolerance import ToleranceWatch
 from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
 from harness.rehearsal.faults.context import FaultContext, fault_context
 from harness.rehearsal.faults.second_operator import SecondOperator
+from harness.rehearsal.faults.tolerance import ToleranceWatch
 from harness.rehearsal.step_contracts import StepContracts
 from harness.rehearsal.timeline import Timeline
 from harness.runner import Progress
-from harness.runner._guard_transfers import is_transfer_outside_action
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
+from harness.runner.guard_transfers import is_transfer_outside_action
 from harness.runner.session import ObservedExecutor, Observer, OperatorDied
 
 EXEC_METHODS = (

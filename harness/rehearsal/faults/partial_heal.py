@@ -13,11 +13,11 @@ from dataclasses import replace
 from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, health
-from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
 from harness.cluster.problem_tags import ProblemKind, ValueMismatch
+from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
 from harness.invariants import Violation
 from harness.util.tagged_text import find_tag, has_tag, tag
 

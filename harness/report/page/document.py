@@ -14,7 +14,7 @@ from markupsafe import Markup
 from harness.cluster import DATABASES
 from harness.cluster.event_tags import is_step_start
 from harness.cluster.recording import MarkKind, Recording
-from harness.report.page._grid import Grid
+from harness.report.page.grid import Grid
 from harness.report.page.spacetime import draw_diagrams
 from harness.report.page.svg import format_time
 from harness.report.page.timeline import MIN_STALL_SECONDS, configuration_intervals, draw_timeline

@@ -26,8 +26,8 @@ from harness.procedures.diagnosis.conditions import symptoms
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safety_rules import Route
 from harness.procedures.steps import Remove, RemoveStale, RollNextPod, Step
-from harness.procedures.steps._transfer import postpone_slow_transfers, request_transfer
 from harness.procedures.steps.file_guard import add_file_damage
+from harness.procedures.steps.transfer import postpone_slow_transfers, request_transfer
 from harness.report.plan_script import render_script
 from harness.runner import Runner
 from harness.tape import Tape

@@ -18,9 +18,9 @@ from harness.cli.commands import guide
 from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.procedures.steps import RollNextPod
-from harness.report._rehearsal.change import build_rollback_section
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
+from harness.report.rehearsal_parts.change import build_rollback_section
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.paths import RELEASED_DIR, ROOT

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks.execution._exports.shell import ExportShell
+from harness.addons.runbooks.execution.exports.shell import ExportShell
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan

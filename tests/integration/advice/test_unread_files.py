@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from harness.procedures import remedies
-from harness.procedures._advice import direct_fixes, returning_members
-from harness.procedures.diagnosis.conditions import _wrong_values
+from harness.procedures.advice import direct_fixes, returning_members
+from harness.procedures.diagnosis.conditions import wrong_values
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
@@ -99,7 +99,7 @@ def test_advice_pauses_rollout_before_invalid_node_ips_is_corrected(disk: str, i
 
 
 def test_correcting_node_ips_without_pause_costs_quorum_if_disk_is_wiped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_wrong_values, "must_pause_before", lambda *_: False)
+    monkeypatch.setattr(wrong_values, "must_pause_before", lambda *_: False)
     assert run_state(1, INVALID_NODE_IPS.format(disk=" wiped:2=5")).damage
 
 

@@ -12,8 +12,8 @@ import pytest
 from harness.addons.pasted.collect import node_script
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import NodeFiles
-from harness.cluster._file_source import FileSource
 from harness.cluster.file_problem import FileState
+from harness.cluster.file_source import FileSource
 from harness.errors import BadInput
 from harness.procedures.recover import recover
 from tests.support.pasted.node_output import add_checksum

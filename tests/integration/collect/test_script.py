@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster._file_cluster_id import COMPARE_CLUSTER_IDS
+from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import error_message, ovnswap

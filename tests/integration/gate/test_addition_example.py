@@ -10,7 +10,7 @@ from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, r
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runner._explain import remedies
+from harness.runner.explain import remedies
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.paths import ROOT

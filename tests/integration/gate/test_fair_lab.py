@@ -18,8 +18,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
-from harness.runner._explain import remedies
-from harness.runner._explain.remedies import CHECK_BEFORE_STOP
+from harness.runner.explain import remedies
+from harness.runner.explain.remedies import CHECK_BEFORE_STOP
 from tests.support.cli import error_of, ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL
-from harness.cluster._logs.lines import Severity, parse_log_line
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.logs.lines import Severity, parse_log_line
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, start_lab

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.cmdline._helm.command import parse_helm_command
-from harness.addons.cmdline._helm.options import OPTIONS, SHORT_OPTIONS, Support
+from harness.addons.cmdline.helm.command import parse_helm_command
+from harness.addons.cmdline.helm.options import OPTIONS, SHORT_OPTIONS, Support
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster.spec import TODAY, ClusterSpec
 from tests.support.helm import REAL_HELM

@@ -115,7 +115,7 @@ def test_kubernetes_executor_matches_simulator_executor(
 @pytest.mark.usefixtures("real_ovsdb")
 def test_restore_gives_same_result_with_both_executors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A simulated database has no rows to compare, so skip the first step and use ``Executor.restore``."""
-    monkeypatch.setattr("harness.procedures.steps._restore.can_restore_rows", lambda _executor: False)
+    monkeypatch.setattr("harness.procedures.steps.restore.can_restore_rows", lambda _executor: False)
     backup = create_backup(tmp_path / "nb.backup")
     with closing(SimulatedExecutor(ClusterSpec(), Tape())) as native, closing(SimulatedExecutor(ClusterSpec())) as lab:
         real = connect_kube_executor(lab, tmp_path, monkeypatch)

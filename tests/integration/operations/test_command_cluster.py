@@ -15,7 +15,7 @@ import trustme
 
 from harness.errors import ExitCode
 from harness.executors.kube import api, executor, kubeconfig
-from harness.operations._custom.local_commands import allow_commands
+from harness.operations.custom.local_commands import allow_commands
 from harness.procedures import steps
 from tests.support import api_server, team_procedures
 from tests.support.lab.real_kubernetes import INSTALL_DIR

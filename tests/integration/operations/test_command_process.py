@@ -14,12 +14,12 @@ from contextlib import suppress
 
 import pytest
 
-from harness.operations._custom.command_process import CommandProcess, Watchdog
+from harness.operations.custom.command_process import CommandProcess, Watchdog
 from tests.support.paths import ROOT
 
 PARENT = """
 import signal, sys
-from harness.operations._custom.command_process import CommandProcess, Watchdog
+from harness.operations.custom.command_process import CommandProcess, Watchdog
 
 signal.signal(signal.SIGINT, lambda *_: None)  # A run handles the first Ctrl-C.
 process = CommandProcess(tuple(sys.argv[1:]), Watchdog(), print)

@@ -12,8 +12,8 @@ import pytest
 from harness import run
 from harness.errors import ExitCode, StepFailed
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations._custom import step_records
 from harness.operations.connection import ClusterRef
+from harness.operations.custom import step_records
 from harness.procedures import steps
 from tests.support import team_procedures
 from tests.support.operations.operators import LEASE, Killed

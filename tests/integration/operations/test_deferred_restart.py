@@ -11,7 +11,7 @@ import pytest
 
 from harness import scenario
 from harness.cluster import Fact, Versions
-from harness.cluster._ovs_restart.deferred_lists import count_required_members
+from harness.cluster.ovs_restart.deferred_lists import count_required_members
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, NothingToDo, Refused
 from harness.procedures import guarded, steps

@@ -15,7 +15,7 @@ from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.runner import run
-from harness.runner._election_timers import TimerOverride
+from harness.runner.election_timers import TimerOverride
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 

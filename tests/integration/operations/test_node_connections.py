@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from fake_kube._ovn_remote import read_ovn_remote
+from fake_kube.ovn_remote import read_ovn_remote
 from harness import scenario
 from harness.cluster import Fact, Versions
 from harness.cluster.faults import Fault, FaultKind
@@ -16,10 +16,10 @@ from harness.cluster.preflight import OK
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, NothingToDo
 from harness.procedures import guarded, steps
-from harness.procedures._recovery.reconnection import RECONNECT_NOTE
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.recover import recover
+from harness.procedures.recovery.reconnection import RECONNECT_NOTE
 from harness.report.plan_script import required_functions
 from harness.runner import run
 from harness.tape import Tape

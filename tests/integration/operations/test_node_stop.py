@@ -12,12 +12,12 @@ from harness.cli.commands import _stop
 from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.errors import BadInput, ExitCode, Locked
-from harness.executors.kube import _reservation
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
 from harness.executors.kube.node_directory import NodeDirectories
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
+from harness.executors.kube.reservation import StopReservation
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import LEASE, Killed
@@ -192,14 +192,14 @@ def test_reservation_can_be_released(operators) -> None:
 
 
 def test_only_one_caller_wins_if_both_pass_first_check(operators, monkeypatch) -> None:
-    acquire, other = _reservation.StopReservation.acquire, []
+    acquire, other = StopReservation.acquire, []
 
     def acquire_after_other_caller(reservation):
-        monkeypatch.setattr(_reservation.StopReservation, "acquire", acquire)
+        monkeypatch.setattr(StopReservation, "acquire", acquire)
         other.append(refusals(operators, "apply", B))
         return acquire(reservation)
 
-    monkeypatch.setattr(_reservation.StopReservation, "acquire", acquire_after_other_caller)
+    monkeypatch.setattr(StopReservation, "acquire", acquire_after_other_caller)
     assert (refusals(operators, "apply", A), other) == ({"LOCK"}, [set()])
 
 
@@ -207,14 +207,14 @@ def test_only_one_caller_wins_if_both_pass_first_check(operators, monkeypatch) -
 def test_refusal_under_lock_keeps_only_granted_reservation(operators, monkeypatch, was_granted: bool) -> None:
     if was_granted:
         assert refusals(operators, "apply", A) == set()
-    acquire = _reservation.StopReservation.acquire
+    acquire = StopReservation.acquire
 
     def acquire_after_failure(reservation):
         reboot(operators, C)
         operators.lab.sleep(50)
         return acquire(reservation)
 
-    monkeypatch.setattr(_reservation.StopReservation, "acquire", acquire_after_failure)
+    monkeypatch.setattr(StopReservation, "acquire", acquire_after_failure)
     assert "Q-STOP" in refusals(operators, "apply", A)
     assert (f"stop-{A}" in operators.type("lock", "show").stdout) is was_granted
 

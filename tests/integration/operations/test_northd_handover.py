@@ -10,21 +10,21 @@ import pytest
 from ci.pinned import V1_13_15, V1_16_2
 from harness import scenario
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
-from harness.cluster import CENTRAL, Database, _northd_lock, nb_leader
+from harness.cluster import CENTRAL, Database, nb_leader, northd_lock
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.steps import RollNextPod
-from harness.procedures.steps._northd_handover import (
+from harness.procedures.steps.leadership import transfer_leadership_away
+from harness.procedures.steps.northd_handover import (
     Handover,
     can_postpone_nb_transfer,
     follow_leaders,
     hand_over_before_stop,
     hand_over_northd_lock,
 )
-from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.runner import Pace, Runner
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
@@ -154,7 +154,7 @@ def test_new_node_is_preferred_sb_leader_only_while_other_pods_do_not_list_it(la
 
 
 def test_handover_is_needed_only_before_leader_stops(lab):
-    needed = {node for node in OUTDATED if _northd_lock.is_handover_needed(lab.view(), [node])}
+    needed = {node for node in OUTDATED if northd_lock.is_handover_needed(lab.view(), [node])}
     assert needed == {scenario.leader(lab, database) for database in Database}
 
 

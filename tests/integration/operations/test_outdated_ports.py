@@ -16,7 +16,7 @@ from harness.executors.kube import _port_access, discovery
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import RemoveOutdatedPorts
-from harness.procedures.steps._ports import PortReport
+from harness.procedures.steps.ports import PortReport
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.util.tagged_text import find_tag
 from tests.support.operations.backend_adapter import RECENT, LabApi

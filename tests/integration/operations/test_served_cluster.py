@@ -15,14 +15,14 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, Database, NodeFiles, Versions
-from harness.cluster._ports.owners import OwnerResource
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.ports.owners import OwnerResource
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.kube import pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.steps._port_comparison import read_owners
+from harness.procedures.steps.port_comparison import read_owners
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts, build_pod
 from tests.support.truth.faults import left_files

@@ -15,7 +15,7 @@ from fake_kube import leader_checker
 from fake_kube.profile import DuplicateLeader, kube_ovn_profile
 from harness import scenario
 from harness.cli.commands import _stop
-from harness.cluster import DATABASES, Database, _transfer_risk, health
+from harness.cluster import DATABASES, Database, health, transfer_risk
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -23,7 +23,7 @@ from harness.procedures import guarded
 from harness.procedures.safety_rules import OTHERS_HEALTHY, SafetyRule
 from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.leadership import request_transfer
-from harness.report._exports.guarded_commands import add_checks
+from harness.report.exports.guarded_commands import add_checks
 from harness.report.plan_script import required_functions
 from harness.tape import Edit, Tape
 from harness.util.tagged_text import find_tag
@@ -77,7 +77,7 @@ def test_scenario_target_does_not_restart_pod(lab):
 def test_runner_and_script_agree_with_model_on_affected_releases(release):
     is_affected = kube_ovn_profile(release).duplicate_leader is DuplicateLeader.AT_ONCE
     with create_lab(release) as lab:
-        assert _transfer_risk.can_transfer_stop_leader(lab.view()) == is_affected
+        assert transfer_risk.can_transfer_stop_leader(lab.view()) == is_affected
     assert run_release_check(f"mirror.example:5000/kubeovn/kube-ovn:{release}-x86") == is_affected
 
 
@@ -145,7 +145,7 @@ def test_printed_restart_checks_health_before_transfer_that_can_stop_pod(release
 @pytest.mark.usefixtures("every_transfer_races")
 @pytest.mark.parametrize("route", ["apply", "commands"])
 def test_removal_loses_quorum_if_route_takes_transfers_for_harmless(route, monkeypatch):
-    monkeypatch.setattr(_transfer_risk, "_exits_on_first_detection", lambda _release: False)
+    monkeypatch.setattr(transfer_risk, "_exits_on_first_detection", lambda _release: False)
     scenarios = (Scenario(seed, old=A, other_leads=False) for seed in range(10))
     assert any(measure(route, case, CHART_V2, "remove").has_lost_quorum for case in scenarios)
 

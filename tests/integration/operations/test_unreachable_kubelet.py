@@ -13,7 +13,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube import ovsdb_commands, pod_exec
-from harness.procedures.diagnosis._exec_advice import ACCESS_ADVICE
+from harness.procedures.diagnosis.exec_advice import ACCESS_ADVICE
 from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl

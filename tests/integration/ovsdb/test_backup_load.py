@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster._backups.copy_scripts import MAX_SMALL_FILE_KIB
+from harness.cluster.backups.copy_scripts import MAX_SMALL_FILE_KIB
 from harness.cluster.preflight import OK
 from harness.executors.kube import ovsdb_commands
-from harness.operations._backups.files import verify_backups
+from harness.operations.backups.files import verify_backups
 from tests.support.kept_rows import routes
 from tests.support.kept_rows.servers import DATABASE, create_cluster, run, send, wait_until
 

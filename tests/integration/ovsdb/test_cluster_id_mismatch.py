@@ -12,8 +12,8 @@ import pytest
 from harness import ClusterSpec, create_cluster
 from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import Database, health
-from harness.cluster._file_cluster_id import COMPARE_CLUSTER_IDS
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS
 from harness.errors import ExitCode
 from tests.support.backups import insert, write_backup
 from tests.support.cli import ovnswap

@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.cluster import backup_file
-from harness.cluster._backups.compression import decompress
+from harness.cluster.backups.compression import decompress
 from harness.errors import BadInput, Refused
 from harness.procedures.restore import restore
 from harness.procedures.steps import RestoreBackup, StageBackup

@@ -12,7 +12,7 @@ from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations._verify import northd
+from harness.operations.verify import northd
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT

@@ -9,8 +9,8 @@ from importlib.resources import files
 
 import pytest
 
-from harness.cluster._northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_northd_script, is_running
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_northd_script, is_running
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 

@@ -12,9 +12,9 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import _port_access, discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations._backups.port_checks import verify_ports
+from harness.operations.backups.port_checks import verify_ports
 from harness.procedures.steps import RemoveOutdatedPorts
-from harness.procedures.steps._ports import PortReport
+from harness.procedures.steps.ports import PortReport
 from harness.util.tagged_text import find_tag
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab

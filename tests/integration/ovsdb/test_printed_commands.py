@@ -19,8 +19,8 @@ from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executors.kube import executor
-from harness.procedures._notes.outage import add_stop_notes
 from harness.procedures.diagnosis.conditions import size
+from harness.procedures.notes.outage import add_stop_notes
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import StopCentral

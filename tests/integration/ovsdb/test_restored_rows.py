@@ -17,9 +17,9 @@ import pytest
 
 from harness import ClusterSpec, create_cluster, run
 from harness.cluster import Database
-from harness.cluster._backups.restore_scripts import MAX_ARGUMENT_BYTES
+from harness.cluster.backups.restore_scripts import MAX_ARGUMENT_BYTES
 from harness.errors import StepFailed
-from harness.operations._backups.restore_difference import with_comparison
+from harness.operations.backups.restore_difference import with_comparison
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestoreBackup, StageBackup
 from tests.support.kept_rows.servers import call, wait_until

@@ -114,7 +114,7 @@ MUTANTS = {
         f"{EDGE_CASES}::test_connected_peers_count_as_running_although_their_status_query_fails",
     ),
     "recovery allowed without data loss": SourceMutant(
-        "harness.procedures._recovery.decide:_decide_without_leader",
+        "harness.procedures.recovery.decide:_decide_without_leader",
         "if not _needs_rebuild(facts.view, assessed) and has_all_databases:",
         "if False:",
         f"{EDGE_CASES}::test_recover_is_refused_during_election_with_all_members_up",

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from harness import executors
-from harness.executors.kind import _host, executor, installation, lab_script
+from harness.executors.kind import executor, host, installation, lab_script
 
 LAB = "lab/.ovnswap-kind-fake"
 """The lab's own directory in LAB_DIR."""
@@ -95,7 +95,7 @@ def create_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(installation, "has_kernel_module", (tmp_path / "module").exists)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(_host, "INOTIFY_DIRECTORY", tmp_path / "inotify")
+    monkeypatch.setattr(host, "INOTIFY_DIRECTORY", tmp_path / "inotify")
     machine.set_inotify_limits(512, 524288)
     return machine
 
@@ -125,5 +125,5 @@ def replace_cluster(monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     cluster = FakeCluster()
     monkeypatch.setattr(executor, "make_kind_cluster", lambda *arguments: cluster)
     monkeypatch.setattr(executors, "unavailable_reason", lambda backend: None)
-    monkeypatch.setattr(_host, "check_node_is_reachable", lambda node, timeout: None)
+    monkeypatch.setattr(host, "check_node_is_reachable", lambda node, timeout: None)
     return cluster

@@ -22,7 +22,7 @@ from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.errors import OvnswapError
-from harness.procedures._stop.live import check_live_stop
+from harness.procedures.stop.live import check_live_stop
 from harness.tape import Tape
 from tests.support.generated.oracle import FileOracle
 

@@ -15,8 +15,8 @@ from harness.cluster import CENTRAL, DATABASES, Database, Versions, rollout_orde
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
-from harness.executors._setup_transfers import setup_transfers
 from harness.executors.base_runtime import CLIENT
+from harness.executors.setup_transfers import setup_transfers
 from harness.executors.sim._chosen_leader import transfer_leadership_to
 from harness.procedures import safety_rules, steps
 from harness.procedures.plan import Plan

@@ -15,7 +15,7 @@ from harness.procedures.safety_rules import RULES, NotEnforced, Route
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
-from harness.report._details import format_details, load_details, remove_links
+from harness.report.details import format_details, load_details, remove_links
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 

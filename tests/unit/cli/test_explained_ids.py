@@ -13,7 +13,7 @@ import pytest
 
 from harness.addons.runbooks.lint.base import RULE_TEXTS
 from harness.cli.commands.explain import explanations, other_explanations
-from harness.cluster._logs.lines import MEANINGS
+from harness.cluster.logs.lines import MEANINGS
 from harness.invariants import CATALOGUE
 from harness.procedures.diagnosis import CATALOGUE as CONDITION_CATALOGUE
 from harness.procedures.safety_rules import RULES

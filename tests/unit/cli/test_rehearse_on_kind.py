@@ -16,11 +16,11 @@ from harness.cluster.faults import FaultKind
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode, OvnswapError, StepFailed
 from harness.executor import LabExecutor
-from harness.executors.kind import _host
+from harness.executors.kind import host
 from harness.procedures import steps
-from harness.rehearsal._comparison.agreement import Aspect, find_disagreements, have_same_steps
+from harness.rehearsal.comparison.agreement import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.verdict import Verdict
-from harness.report._rehearsal.comparison import DISAGREEMENT_FLAG
+from harness.report.rehearsal_parts.comparison import DISAGREEMENT_FLAG
 from tests.support.cli import OLD_NODE, TEXT, error_of, ovnswap
 from tests.support.kind.machine import FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.kind.substitute import substitute_kind
@@ -255,7 +255,7 @@ def test_rehearse_refuses_to_stop_only_control_plane(machine: Machine, cluster: 
     machine.set_inotify_limits(128, 8192)
     error = error_of(rehearse(*REMOVE, "--at", "1:before:pause@nb-leader"), BadInput)
     assert FIRST_NODE in error.seen
-    assert _host.RAISE_LIMITS_COMMAND in error.todo
+    assert host.RAISE_LIMITS_COMMAND in error.todo
     assert cluster.events == []
 
 

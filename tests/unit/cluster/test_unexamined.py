@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from ci.pinned import V1_16_2
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
-from harness.cluster._unexamined import describe_unexamined
+from harness.cluster.unexamined import describe_unexamined
 
 
 def test_describe_unexamined_is_empty_for_default_profiles() -> None:

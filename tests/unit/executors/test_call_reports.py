@@ -10,7 +10,7 @@ from harness import executors, scenario
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.executor import MUTATING_METHODS
-from harness.executors._call_reports import FAULT_METHODS, POLLING_METHODS, enable_call_reports
+from harness.executors.call_reports import FAULT_METHODS, POLLING_METHODS, enable_call_reports
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim.executor import SimulatedExecutor

@@ -17,7 +17,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, Inconclusive, StepFailed
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
-from harness.operations._backups.files import convert_backup
+from harness.operations.backups.files import convert_backup
 from tests.support.operations.backend_adapter import lab, real  # noqa: F401
 from tests.support.views import A, B, D
 

@@ -13,7 +13,7 @@ import pytest
 
 from harness import executors
 from harness.errors import BadInput
-from harness.executors.kind import _cluster, _host
+from harness.executors.kind import host, lifecycle
 from tests.support.kind.machine import Machine, create_machine
 
 ENGINE = {"OperatingSystem": "Debian GNU/Linux 13", "SecurityOptions": ["name=seccomp,profile=builtin"]}
@@ -42,7 +42,7 @@ def test_backend_is_unavailable_if_docker_hides_node_addresses(machine, monkeypa
     machine.write("docker-endpoint", endpoint)
     reason = executors.unavailable_reason("kind")
     assert reason is None if expected is None else expected in reason
-    monkeypatch.setenv(_host.SKIP_VARIABLE, "1")
+    monkeypatch.setenv(host.SKIP_VARIABLE, "1")
     assert executors.unavailable_reason("kind") is None
 
 
@@ -78,34 +78,34 @@ def test_control_planes_follow_inotify_limits_unless_requested(
     machine.set_inotify_limits(instances, watches)
     monkeypatch.setenv("LAB_CONTROL_PLANES", requested)
     messages: list[str] = []
-    assert _cluster.choose_control_planes(messages.append) == expected
-    assert any(_host.RAISE_LIMITS_COMMAND in message for message in messages) == is_reported
+    assert lifecycle.choose_control_planes(messages.append) == expected
+    assert any(host.RAISE_LIMITS_COMMAND in message for message in messages) == is_reported
 
 
 def test_control_planes_are_counted_if_cluster_exists(machine: Machine) -> None:
     machine.write("clusters", "fake\n")
-    assert _cluster.choose_control_planes(pytest.fail) == 1
+    assert lifecycle.choose_control_planes(pytest.fail) == 1
 
 
 def test_unreadable_inotify_limits_are_reported(machine: Machine) -> None:
     (machine.state / "inotify" / "max_user_watches").unlink()
     messages: list[str] = []
-    assert _cluster.choose_control_planes(messages.append) == 3
-    assert _host.RAISE_LIMITS_COMMAND in messages[0]
+    assert lifecycle.choose_control_planes(messages.append) == 3
+    assert host.RAISE_LIMITS_COMMAND in messages[0]
 
 
 @pytest.mark.parametrize("value", ["0", "three"])
 def test_invalid_control_plane_count_is_rejected(machine: Machine, monkeypatch, value: str) -> None:
     monkeypatch.setenv("LAB_CONTROL_PLANES", value)
     with pytest.raises(BadInput, match=value):
-        _cluster.choose_control_planes(print)
+        lifecycle.choose_control_planes(print)
 
 
 def test_node_check_fails_unless_api_server_port_accepts_connection(machine: Machine, monkeypatch) -> None:
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
-        monkeypatch.setattr(_host, "API_SERVER_PORT", server.getsockname()[1])
+        monkeypatch.setattr(host, "API_SERVER_PORT", server.getsockname()[1])
         with pytest.raises(BadInput, match=r"127\.0\.0\.1"):
-            _host.check_node_is_reachable("fake-control-plane", 30)
+            host.check_node_is_reachable("fake-control-plane", 30)
         server.listen()
-        _host.check_node_is_reachable("fake-control-plane", 30)
+        host.check_node_is_reachable("fake-control-plane", 30)

@@ -18,7 +18,7 @@ from harness import executors
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
-from harness.executors.kind import _cluster, _download, _host, executor, faults, installation, lab_script, requirements
+from harness.executors.kind import _download, executor, faults, host, installation, lab_script, lifecycle, requirements
 from tests.support.kind.machine import LAB, FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.views import healthy
 
@@ -296,7 +296,7 @@ def test_kind_is_not_downloaded_if_images_are_built_from_packages(machine: Machi
     (machine.state / "bin" / "kind").unlink()
     monkeypatch.setenv("LAB_KUBERNETES", "1.34")
     monkeypatch.setattr(_download, "ensure_pinned_kind", lambda report: pytest.fail("kind was downloaded"))
-    _cluster._download_kind_if_missing(print)
+    lifecycle._download_kind_if_missing(print)
 
 
 @pytest.mark.parametrize(("instances", "control_planes"), [(128, 1), (512, 3)])
@@ -304,7 +304,7 @@ def test_session_fits_control_planes_to_inotify_limits(pytester, machine, cluste
     machine.set_inotify_limits(instances, 65536)
     result = pytester.runpytest_inprocess()
     assert cluster.roles == ["control-plane"] * control_planes + ["worker"] * (4 - control_planes)
-    assert (_host.RAISE_LIMITS_COMMAND in result.stdout.str()) == (control_planes == 1)
+    assert (host.RAISE_LIMITS_COMMAND in result.stdout.str()) == (control_planes == 1)
 
 
 @pytest.mark.parametrize("is_requested", [False, True])

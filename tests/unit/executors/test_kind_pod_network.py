@@ -8,7 +8,7 @@ import pytest
 
 from harness._scenario.pod_network import assert_pod_network_works
 from harness.errors import OvnswapError
-from harness.executors.kind import _pod_network, _pods
+from harness.executors.kind import _pods, pod_network
 from tests.support.views import healthy
 
 VIEW = healthy(3).view()
@@ -55,7 +55,7 @@ class Kubectl:
 def test_network_check_names_broken_node_and_deletes_pods(monkeypatch, fault, expected):
     kubectl = Kubectl(**fault)
     monkeypatch.setattr(_pods, "kubectl", kubectl)
-    assert [problem.partition(":")[0] for problem in _pod_network.find_network_problems(VIEW)] == expected
+    assert [problem.partition(":")[0] for problem in pod_network.find_network_problems(VIEW)] == expected
     assert not kubectl.pods
 
 

@@ -14,7 +14,7 @@ from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.spec import ClusterSpec
 from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl, file_damage
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.procedures._stop.live import check_stop_once
+from harness.procedures.stop.live import check_stop_once
 from harness.runner.executor_wrapper import ExecutorWrapper
 
 PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, NorthdControl)

@@ -6,10 +6,10 @@ import shlex
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.cluster._logs.acceptance import parse_acceptance
+from harness.cluster.logs.acceptance import parse_acceptance
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.procedures._stop.checks import check_stop
+from harness.procedures.stop.checks import check_stop
 from tests.support.views import B, C, healthy
 
 

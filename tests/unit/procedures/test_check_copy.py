@@ -9,7 +9,7 @@ import pytest
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
-from harness.cluster._backups.copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.file_problem import FileState
 from harness.cluster.file_reading import parse_reading

@@ -10,9 +10,9 @@ from harness.cluster import DATABASES, Database
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, WaitTimeout
 from harness.procedures import guarded, steps
-from harness.procedures._recovery.compaction import add_compaction
 from harness.procedures.plan import Plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
+from harness.procedures.recovery.compaction import add_compaction
 from harness.procedures.remedies import diagnose
 from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.messages import mentions

@@ -15,7 +15,7 @@ from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
-from harness.procedures._notes.installer import add_installer_notes
+from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan

@@ -13,15 +13,15 @@ from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFile
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
-from harness.procedures._advice.candidates import CandidatePlans
-from harness.procedures._advice.remedy import CopyRecovery, FileComparison, Remedy
-from harness.procedures._advice.search import RemedySearch
-from harness.procedures._recovery.questions import ask_for_authoritative_copy
-from harness.procedures._recovery.sources import report_unknown_terms
+from harness.procedures.advice.candidates import CandidatePlans
+from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures.advice.search import RemedySearch
 from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, check_reserved_label
+from harness.procedures.recovery.questions import ask_for_authoritative_copy
+from harness.procedures.recovery.sources import report_unknown_terms
 from harness.procedures.remedies import WAIT_ADVICE, RemedyFinder, _prefer_requested_command
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.request import PlanRequest

@@ -6,12 +6,12 @@ import json
 
 import pytest
 
-from harness.cluster._backups.restore_scripts import MAX_ARGUMENT_BYTES
-from harness.cluster._ports.rows import Switch, parse_port
-from harness.cluster._ports.rules import SuspectPort
+from harness.cluster.backups.restore_scripts import MAX_ARGUMENT_BYTES
+from harness.cluster.ports.rows import Switch, parse_port
+from harness.cluster.ports.rules import SuspectPort
 from harness.errors import StepFailed
 from harness.executor import Reply
-from harness.procedures.steps._port_client import PortClient
+from harness.procedures.steps.port_client import PortClient
 
 
 class StubServer:

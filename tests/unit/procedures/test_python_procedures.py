@@ -26,7 +26,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import Oracle, Verdict
-from harness.runner._explain import remedies
+from harness.runner.explain import remedies
 from tests.support.cli import SIM, error_message, ovnswap
 from tests.support.paths import ROOT
 

@@ -9,10 +9,10 @@ import pytest
 from harness.cluster import DATABASES, Database, DatabaseCopy, NodeFiles
 from harness.errors import BadInput
 from harness.procedures import steps
-from harness.procedures._recovery import decide, decide_rebuild, losses
-from harness.procedures._recovery.facts import gather_facts
 from harness.procedures.advice_tags import Advice
 from harness.procedures.recover import recover
+from harness.procedures.recovery import decide, decide_rebuild, losses
+from harness.procedures.recovery.facts import gather_facts
 from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.views import healthy

@@ -12,9 +12,9 @@ from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import steps
-from harness.procedures._recovery.resume_restore import plan_remaining_restore
 from harness.procedures.recover import recover
 from harness.procedures.recover_leftovers import plan_leftover_cleanup
+from harness.procedures.recovery.resume_restore import plan_remaining_restore
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.projection import with_workload
 from tests.support.backups import insert, write_backup

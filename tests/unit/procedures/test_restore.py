@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL, Database
-from harness.cluster._backups.restore_scripts import NOT_SENT
+from harness.cluster.backups.restore_scripts import NOT_SENT
 from harness.errors import BadInput, Inconclusive, Refused, StepFailed
 from harness.executor import Reply
-from harness.operations._backups.restore_difference import with_comparison
-from harness.procedures._notes.outage import describe_outage
+from harness.operations.backups.restore_difference import with_comparison
+from harness.procedures.notes.outage import describe_outage
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.restore import NETWORK_POLICY_NOTE, restore
@@ -326,7 +326,7 @@ def test_restore_is_inconclusive_if_result_cannot_be_verified(backup_and_now, at
 def test_restore_scans_table_only_if_that_cannot_cause_election(
     tmp_path, monkeypatch, seconds_per_row, attempts_per_copy
 ):
-    monkeypatch.setattr("harness.cluster._backups.row_difference._SECONDS_PER_SELECTED_ROW", seconds_per_row)
+    monkeypatch.setattr("harness.cluster.backups.row_difference._SECONDS_PER_SELECTED_ROW", seconds_per_row)
     backup, view = write_backup(tmp_path / "backup", insert(1, "a")), healthy(3).view()
     conflict = Reply(0, '[{"error":"constraint violation"}]')
     executor = ScriptedExecutor(write_backup(tmp_path / "now", insert(2, "b")), view, conflict)

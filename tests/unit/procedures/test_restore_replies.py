@@ -9,11 +9,11 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
-from harness.cluster._backups.restore_scripts import NOT_SENT
-from harness.cluster._backups.row_difference import DatabaseRows
+from harness.cluster.backups.restore_scripts import NOT_SENT
+from harness.cluster.backups.row_difference import DatabaseRows
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executor import Reply
-from harness.procedures.steps import _restore
+from harness.procedures.steps import restore as restore_module
 from tests.support.views import healthy
 
 NB = Database.NB
@@ -53,13 +53,13 @@ class StubExecutor:
 @pytest.fixture
 def restore(tmp_path, monkeypatch):
     """Return a function that runs the step. The stubs replace the functions that need ovsdb-tool or a real backend."""
-    monkeypatch.setattr(_restore, "check_readable", lambda _path: None)
-    monkeypatch.setattr(_restore, "can_restore_rows", lambda _executor: True)
-    monkeypatch.setattr(_restore, "_read_backup_rows", lambda _file, _digest: BACKUP)
-    monkeypatch.setattr(_restore, "_copy_rows", lambda executor, _view, _database: executor.copy_rows())
+    monkeypatch.setattr(restore_module, "check_readable", lambda _path: None)
+    monkeypatch.setattr(restore_module, "can_restore_rows", lambda _executor: True)
+    monkeypatch.setattr(restore_module, "_read_backup_rows", lambda _file, _digest: BACKUP)
+    monkeypatch.setattr(restore_module, "_copy_rows", lambda executor, _view, _database: executor.copy_rows())
     file = tmp_path / "nb.db"
     file.write_bytes(b"backup")
-    step = _restore.RestoreBackup(NB, str(file), hashlib.sha256(b"backup").hexdigest())
+    step = restore_module.RestoreBackup(NB, str(file), hashlib.sha256(b"backup").hexdigest())
     return lambda executor: step.act(executor, executor.view())
 
 

@@ -11,14 +11,14 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus
-from harness.cluster._backups.row_difference import RowDifference, TableDifference
+from harness.cluster.backups.row_difference import RowDifference, TableDifference
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
 from harness.procedures import guarded, steps
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.python_procedure import ProcedureError, PythonProcedure
-from harness.procedures.steps import Step, _restore
-from harness.procedures.steps._arguments import ARGUMENT_FORMS
+from harness.procedures.steps import Step, restore
+from harness.procedures.steps.arguments import ARGUMENT_FORMS
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.messages import mentions
 from tests.support.paths import ROOT
@@ -261,8 +261,8 @@ def test_run_uses_every_argument_that_changes_commands(cls, monkeypatch):
         executor.compare(database, file)
         return RowDifference({"ACL": TableDifference(added=1)}, file.encode())
 
-    monkeypatch.setattr(_restore, "_open_unchanged_backup", lambda file, _digest: nullcontext(Path(file)))
-    monkeypatch.setattr(_restore, "compare_with_backup", compare_with_backup)
+    monkeypatch.setattr(restore, "_open_unchanged_backup", lambda file, _digest: nullcontext(Path(file)))
+    monkeypatch.setattr(restore, "compare_with_backup", compare_with_backup)
     step = build_sample(cls)
     bases = [step, *(replace(step, **{name: value}) for name, value in OTHER_BASES if name in step.as_dict())]
     unused = []

@@ -12,16 +12,16 @@ from ci.pinned import V1_16_2
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
-from harness.cluster._file_source import FileSource
-from harness.cluster._logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.file_source import FileSource
+from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.preflight import WARN, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.procedures._stop.checks import check_deletion, is_allowed
-from harness.procedures._stop.live import check_live_stop
-from harness.report._stop_verdict import format_stop_verdict
+from harness.procedures.stop.checks import check_deletion, is_allowed
+from harness.procedures.stop.live import check_live_stop
+from harness.report.stop_verdict import format_stop_verdict
 from tests.support.cli import TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.known_failures import KnownFailure, stored_cases

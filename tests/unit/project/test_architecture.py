@@ -101,7 +101,7 @@ def nothing_below_prints(module: str, tree: ast.Module) -> Iterator[tuple[int, s
 
 
 def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """A name that starts with an underscore is used only in its own module. Private modules may be imported."""
+    """A name that starts with an underscore is used only in its own module. The next rule covers modules."""
     imported = {
         alias.asname or alias.name: f"{node.module}.{alias.name}"
         for node in nodes(tree)
@@ -114,6 +114,18 @@ def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[
         owner, _, last = name.rpartition(".")
         if owner in trees() and name not in trees() and last.startswith("_") and not last.startswith("__"):
             yield line, f"uses {name}"
+
+
+def private_modules_stay_in_parent_package(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
+    """A module or package whose name starts with an underscore is imported only inside its parent package."""
+    if module.startswith("scenarios.test_"):  # Tests may import any module.
+        return
+    for line, name in imports(module, tree):
+        parts = name.split(".")
+        for depth in range(1, len(parts)):
+            parent, private = ".".join(parts[:depth]), ".".join(parts[: depth + 1])
+            if parts[depth].startswith("_") and private in trees() and not within(module, (parent,)):
+                yield line, f"imports {private} from outside {parent} -> remove the underscore from its name"
 
 
 # -- Determinism rules --
@@ -199,6 +211,7 @@ RULES: tuple[Rule, ...] = (
     content_knows_no_executor,
     nothing_below_prints,
     private_names_stay_private,
+    private_modules_stay_in_parent_package,
     one_source_of_chance,
     fakes_are_pure,
     fakes_keep_order,
@@ -227,6 +240,15 @@ def test_every_module_follows_rule(rule: Rule) -> None:
         for line, violation in rule(module, trees()[module])
     ]
     assert not violations, "\n".join([rule.__doc__ or "", *violations])
+
+
+@pytest.mark.parametrize("directory", ["_ovnswap_pytest", "bench", "ci", "examples"])
+def test_tools_and_examples_import_no_private_module(directory: str) -> None:
+    paths = sorted((ROOT / directory).rglob("*.py"))
+    assert paths
+    for path in paths:
+        tree = ast.parse(path.read_text(encoding="utf-8"))
+        assert not list(private_modules_stay_in_parent_package(directory, tree)), path
 
 
 # -- import cycles ---------------------------------------------------------------------------------------------------
@@ -301,6 +323,9 @@ VIOLATIONS = [
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),
     (private_names_stay_private, "harness.lab", "from harness.executor import _helper"),
     (private_names_stay_private, "harness.lab", "from harness import executor\nexecutor._helper()"),
+    (private_modules_stay_in_parent_package, "harness.lab", "from harness.invariants import _procedure"),
+    (private_modules_stay_in_parent_package, "harness.lab", "from harness.invariants._procedure.kicks import Kick"),
+    (private_modules_stay_in_parent_package, "harness.runner.session", "from ..invariants._procedure import kicks"),
     (one_source_of_chance, "harness.rehearsal.worker_pool", "from random import Random"),
     (one_source_of_chance, "harness.procedures.plan", "key = hash('x')"),
     (fakes_are_pure, "fake_raft.server", "import time"),
@@ -330,10 +355,8 @@ ALLOWED = [
     ("fake_kube.pods", "from dataclasses import dataclass\nnow = clock.now()"),
     ("harness.executors.sim.executor", "from fake_raft import server\nfrom fake_kube import runtime"),
     ("harness.tape", "import random"),
-    (
-        "harness.lab",
-        "from harness.procedures import _custom\nfrom harness.procedures._custom.resumable import resumable",
-    ),
+    ("harness.invariants", "from harness.invariants import _procedure"),
+    ("harness.invariants.monitor", "from harness.invariants._procedure.kicks import KickConfirmed"),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli.app", "print('hello')"),
 ]

@@ -18,7 +18,7 @@ from harness.cli.commands.explain import find_explanation
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
 from harness.procedures.safety_rules import RULES, NotEnforced, Route
-from harness.report._details import load_sections
+from harness.report.details import load_sections
 from tests.support import api_reference
 from tests.support.cli import ovnswap
 from tests.support.golden import REWRITE

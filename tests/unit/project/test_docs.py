@@ -13,7 +13,7 @@ import pytest
 from ci import picture
 from harness.cli.app import cli
 from harness.errors import ExitCode
-from harness.report._details import load_sections
+from harness.report.details import load_sections
 from tests.support.cli import ovnswap
 from tests.support.pages import DETAILS, FINDINGS, LINT_RULES, list_headings, remove_code_blocks, to_anchor
 from tests.support.paths import ROOT

@@ -229,6 +229,14 @@ def test_old_name_resolves_to_current_object() -> None:
         nodes.AwaitNobody  # noqa: B018
 
 
+def test_shared_module_is_importable_with_its_former_underscore() -> None:
+    paths = [path for path in compat.table() if "._" in path and compat.table()[path].module]
+    assert "harness.cluster._backups.loading" in paths
+    for path in paths:
+        old, new = import_module(path), import_module(compat.table()[path].module)
+        assert all(getattr(old, name) is value for name, value in vars(new).items() if inspect.isclass(value)), path
+
+
 def test_removed_function_names_its_replacement() -> None:
     from harness.search.explore import explore
 

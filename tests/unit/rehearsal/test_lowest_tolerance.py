@@ -17,8 +17,8 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RollNextPod, Step
 from harness.rehearsal import forked_runs, single_run
-from harness.rehearsal._exposure import measure_exposure
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.exposure import measure_exposure
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.faults.context import OUT
 from harness.rehearsal.lab_setup import open_lab

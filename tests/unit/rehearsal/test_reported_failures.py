@@ -13,9 +13,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run, worker_pool
 from harness.rehearsal._confirmation import Confirmations
-from harness.rehearsal._ovs_bugs import explain_ovs_bug
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap

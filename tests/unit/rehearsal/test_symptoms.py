@@ -9,9 +9,9 @@ import pytest
 
 from harness import executors
 from harness.cluster import Database, health
-from harness.cluster._runs.symptom import QUOTED_ERROR, Symptom, with_symptom
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom, with_symptom
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.rehearsal import single_run

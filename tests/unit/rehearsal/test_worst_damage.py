@@ -18,8 +18,8 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import describe_failure, failure_key
 from harness.rehearsal.verdict import RunFindings, Verdict, give_verdict
-from harness.runner._explain import remedies
-from harness.runner._explain.failure import FailureExplainer
+from harness.runner.explain import remedies
+from harness.runner.explain.failure import FailureExplainer
 
 EARLY_KICK, NO_QUORUM, LOST_ROWS, OLD_LIST = (
     str(Violation(invariant, "", at=at)) for invariant, at in (("P4", 1.0), ("P2", 2.0), ("S17", None), ("P9", None))

@@ -18,10 +18,10 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report._rehearsal.grid import build_grid
-from harness.report._rehearsal.results import OUTCOME_NAMES, format_seconds
 from harness.report.page import render
-from harness.report.page._grid import Grid, GridCell
+from harness.report.page.grid import Grid, GridCell
+from harness.report.rehearsal_parts.grid import build_grid
+from harness.report.rehearsal_parts.results import OUTCOME_NAMES, format_seconds
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import mentions

@@ -10,8 +10,8 @@ from harness import __version__
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
-from harness.report._rehearsal.lab_origin import LabOrigin
 from harness.report.page import Page, render
+from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from tests.support.html_page import Reader
 from tests.support.messages import mentions
 from tests.support.rehearsal_page import CASE, FAULT_FREE, NB_ID, ORIGIN, RUNS, SB_ID, SPEC, build_page, faulty_run

@@ -27,7 +27,7 @@ from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations, format_clock, format_minutes
 from harness.report import terminal, text
-from harness.report._exports.rollback import find_rollbacks
+from harness.report.exports.rollback import find_rollbacks
 from harness.report.plan_commands import step_command_lines, step_commands
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script

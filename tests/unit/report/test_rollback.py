@@ -14,7 +14,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import documented, guarded
 from harness.procedures.steps import DrainNode, Remove, ResumeRollout
-from harness.report._exports.rollback import find_rollbacks, format_reverse_commands
+from harness.report.exports.rollback import find_rollbacks, format_reverse_commands
 from harness.report.json_data import plan_data
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script

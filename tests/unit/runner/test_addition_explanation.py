@@ -24,8 +24,8 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
-from harness.runner._explain import remedies
-from harness.runner._explain.stalls import find_longest_stall
+from harness.runner.explain import remedies
+from harness.runner.explain.stalls import find_longest_stall
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster._backups.row_difference import DatabaseRows
+from harness.cluster.backups.row_difference import DatabaseRows
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Inconclusive, Interrupted, Refused, StepFailed, StoppedSafe
 from harness.executor import Capability, Reply
@@ -17,10 +17,10 @@ from harness.invariants import Monitor, RunContext
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._restore import _require_same_schema
 from harness.procedures.steps.manual import KickSilent
 from harness.procedures.steps.projection import explain_swappable
 from harness.procedures.steps.repair import find_allowed_leaders
+from harness.procedures.steps.restore import _require_same_schema
 from harness.runner import Progress, run
 from harness.runner.audit import AuditTrail
 from harness.runner.journal import FileJournal, MemoryJournal

@@ -14,8 +14,8 @@ import pytest
 from ci.pinned import V1_16_2
 from harness import Plan, executors, scenario
 from harness.cluster import CENTRAL, DATABASES
-from harness.cluster._runs.pod_stops import StopReason, read_pod_stops
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.cluster.runs.pod_stops import StopReason, read_pod_stops
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused, StepFailed
 from harness.procedures import guarded, steps
@@ -27,7 +27,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.report.rehearsal_text import event_log_lines
 from harness.report.scenario_runs import RunConditions, RunLog, RunMetrics, collect
 from harness.report.scenario_summary import FAULT_LEGEND, format_summary
-from harness.runner._explain.failure import FailureExplainer
+from harness.runner.explain.failure import FailureExplainer
 from tests.support.cli import ovnswap
 from tests.support.generated.explanations import run_edited
 

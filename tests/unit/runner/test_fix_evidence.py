@@ -17,10 +17,10 @@ from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.runner._explain import remedies
-from harness.runner._explain.causes import CauseFinder
-from harness.runner._explain.failure import FailureExplainer
-from harness.runner._explain.trace import RunTrace
+from harness.runner.explain import remedies
+from harness.runner.explain.causes import CauseFinder
+from harness.runner.explain.failure import FailureExplainer
+from harness.runner.explain.trace import RunTrace
 from tests.support.views import B, C, D
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)

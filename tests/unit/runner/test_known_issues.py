@@ -8,13 +8,13 @@ import pytest
 from fake_raft.messages import AddServerReply, AppendRequest, VoteRequest
 from harness import Fault, FaultKind, create_cluster, scenario
 from harness.cluster import CENTRAL, Database
-from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.addresses import raft_address
+from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import Versions
 from harness.errors import ExitCode
-from harness.runner._explain import known_issues
-from harness.runner._explain.known_issues import (
+from harness.runner.explain import known_issues
+from harness.runner.explain.known_issues import (
     CHECKER_DELETED_DATABASE,
     CHECKER_STOPPED_MEMBER,
     DISK_LOST_BEFORE_KICK,

@@ -14,15 +14,15 @@ from hypothesis import strategies as st
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, Plan, Tape, run, scenario
 from harness.cluster import ClusterView
-from harness.cluster._ovs_restart.counting import RestartCounter, SwitchRestarts, watch_switches
 from harness.cluster.kube_objects import parse_pod
+from harness.cluster.ovs_restart.counting import RestartCounter, SwitchRestarts, watch_switches
 from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded, steps
-from harness.procedures._switch_forecast import forecast_switch_restarts
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Target
 from harness.procedures.request import PlanRequest
+from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.durations import estimate_durations

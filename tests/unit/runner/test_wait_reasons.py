@@ -11,8 +11,8 @@ import pytest
 from rich.console import Console
 
 from harness.cluster import ClusterView, Database, health
-from harness.cluster._runs.symptom import with_symptom
 from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.runs.symptom import with_symptom
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.executors.sim.executor import SimulatedExecutor

@@ -13,7 +13,7 @@ from harness.cluster import ClusterView
 from harness.executor import Executor
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
-from harness.procedures.steps._warnings import report_warning
+from harness.procedures.steps.warnings import report_warning
 from harness.runner import Progress, run
 from harness.runner.journal import FileJournal
 from tests.support.stub_executor import StubExecutor

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT
+from harness.addons.runbooks.execution.plan_executor import PLAN_CLIENT
 from harness.addons.runbooks.execution.script_run import ScriptRun
 from harness.addons.runbooks.lint import RULES, LintFinding
 from harness.addons.runbooks.lint.checks import describe_missing_backups

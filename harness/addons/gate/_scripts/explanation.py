@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from harness.addons.runbooks.execution._evidence import describe_change
+from harness.addons.runbooks.execution.evidence import describe_change
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
 from harness.cluster import Database
-from harness.cluster._runs.explanation import Explanation
-from harness.cluster._runs.pod_stops import StopReason
-from harness.cluster._runs.quorum import QuorumSample
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.recording import Recording
+from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.pod_stops import StopReason
+from harness.cluster.runs.quorum import QuorumSample
 from harness.procedures.steps import Kick
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
-from harness.runner._explain import remedies
-from harness.runner._explain.causes import Event
-from harness.runner._explain.failure import describe_quorum_loss, select_events
-from harness.runner._explain.stalls import find_longest_stall
+from harness.runner.explain import remedies
+from harness.runner.explain.causes import Event
+from harness.runner.explain.failure import describe_quorum_loss, select_events
+from harness.runner.explain.stalls import find_longest_stall
 from harness.util.tagged_text import has_tag
 
 

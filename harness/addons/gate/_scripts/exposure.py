@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from harness.addons.runbooks.execution.script_run import ScriptRun, describe_change
-from harness.rehearsal._exposure import Exposure, summarize_periods
 from harness.rehearsal.case import PlannedFault, Position
-from harness.rehearsal.faults._tolerance import CHECK_INTERVAL
-from harness.rehearsal.search._tolerance_log import find_tolerance_drops
+from harness.rehearsal.exposure import Exposure, summarize_periods
+from harness.rehearsal.faults.tolerance import CHECK_INTERVAL
+from harness.rehearsal.search.tolerance_log import find_tolerance_drops
 
 
 def find_lowest_tolerance_faults(baseline: ScriptRun, fault_names: Sequence[str]) -> list[PlannedFault]:

@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from harness.addons.runbooks._new_nodes import parse_new_nodes
-from harness.addons.runbooks._stated_size import SizeMismatch
 from harness.addons.runbooks.execution.program import find_named_nodes, infer_program_cluster, may_hide_node_names
 from harness.addons.runbooks.execution.script_run import run_script
+from harness.addons.runbooks.new_nodes import parse_new_nodes
+from harness.addons.runbooks.stated_size import SizeMismatch
 from harness.cluster.addresses import is_ip
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.addons.gate._baselines.step_changes import compare_steps
 from harness.addons.gate._lint_levels import demote_guesses
+from harness.addons.gate.baselines.step_changes import compare_steps
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.mutation.runs import LINT, RUN, SURVIVED
 from harness.addons.gate.result import FAILED, GateResult

@@ -17,12 +17,6 @@ from functools import partial
 from typing import TypeVar
 
 from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.mutation._subjects import (
-    build_mutant_subject,
-    build_original_subject,
-    describe_mutant_form,
-    is_step_code_mutation,
-)
 from harness.addons.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
 from harness.addons.gate.mutation.clusters import MutantCluster, mutant_clusters
 from harness.addons.gate.mutation.runs import (
@@ -36,8 +30,14 @@ from harness.addons.gate.mutation.runs import (
     run_first_pass,
     run_remaining_cases,
 )
+from harness.addons.gate.mutation.subjects import (
+    build_mutant_subject,
+    build_original_subject,
+    describe_mutant_form,
+    is_step_code_mutation,
+)
 from harness.addons.gate.subject import Subject, plan_to_runbook
-from harness.addons.lab._stubs import Stub, get_stubs, use_stubs
+from harness.addons.lab.stubs import Stub, get_stubs, use_stubs
 from harness.addons.runbooks import lint
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb

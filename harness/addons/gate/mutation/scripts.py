@@ -18,7 +18,7 @@ from harness.addons.gate.mutation.runs import EQUIVALENT, MutantResult
 from harness.addons.gate.mutation.scoring import MutantProgressCallback, MutationScore, collect_score, sample_mutants
 from harness.addons.gate.script_stages import gate_program
 from harness.addons.gate.subject import Subject
-from harness.addons.lab._stubs import use_stubs
+from harness.addons.lab.stubs import use_stubs
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.addons.runbooks.formats.source_file import interpreter_command
 from harness.errors import BadInput

@@ -7,7 +7,7 @@ from typing import Any
 
 from harness.addons.gate._exposure import ClusterExposure
 from harness.rehearsal.case import Case
-from harness.report._rehearsal.exposure_text import exposure_data, exposure_facts
+from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_facts
 
 
 def format_exposures(exposures: Sequence[ClusterExposure]) -> Iterator[tuple[str, str]]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from harness.addons.cmdline._helm.chart_keys import CHART_V1, CHART_V2
-from harness.addons.cmdline._helm.command import SET_OPTIONS, parse_helm_command
-from harness.addons.cmdline._helm.errors import HelmError
+from harness.addons.cmdline.helm.chart_keys import CHART_V1, CHART_V2
+from harness.addons.cmdline.helm.command import SET_OPTIONS, parse_helm_command
+from harness.addons.cmdline.helm.errors import HelmError
 from harness.util.terminal_text import decode_lenient
 
 STORED_VALUES_ASSUMPTION = "assumes that Helm's stored values have no member list"

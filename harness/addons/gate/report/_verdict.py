@@ -12,9 +12,9 @@ from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, 
 from harness.addons.gate.result import INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
-from harness.cluster._unexamined import describe_unexamined
+from harness.cluster.unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
-from harness.report._rehearsal.brief import WIDTH, Remark, list_disruptions, list_omissions
+from harness.report.rehearsal_parts.brief import WIDTH, Remark, list_disruptions, list_omissions
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean

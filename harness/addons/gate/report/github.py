@@ -37,8 +37,8 @@ from harness.addons.gate.report.text import (
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.cluster.event_tags import Outage
-from harness.report._switch_text import describe_skipped_handovers
 from harness.report.rehearsal_text import event_log_lines, explanation_lines
+from harness.report.switch_text import describe_skipped_handovers
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 from harness.util.tagged_text import has_tag, keep_tags

@@ -9,7 +9,7 @@ from typing import Any
 
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
 from harness.addons.gate.mutation.scoring import MIN_SCORE_PERCENT, MutationScore
-from harness.addons.lab._stubs import get_stubs
+from harness.addons.lab.stubs import get_stubs
 from harness.procedures.plan import API_VERSION
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean

@@ -9,9 +9,6 @@ from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
-from harness.addons.gate._baselines.approvals import APPROVALS_FILE, ComparisonFinding
-from harness.addons.gate._cases.selection import ALL_CASES
-from harness.addons.gate._config import CONFIG_FILE
 from harness.addons.gate._scripts.bash_check import (
     describe_bash_check,
     is_sandbox_required,
@@ -19,8 +16,11 @@ from harness.addons.gate._scripts.bash_check import (
     serialize_bash_check,
 )
 from harness.addons.gate._untested_releases import describe_tested_releases, describe_versions, find_untested_branches
+from harness.addons.gate.baselines.approvals import APPROVALS_FILE, ComparisonFinding
+from harness.addons.gate.cases.selection import ALL_CASES
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
+from harness.addons.gate.config import CONFIG_FILE
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
 from harness.addons.gate.report._pull_request import (
     count_failed_runs,
@@ -39,23 +39,23 @@ from harness.addons.gate.result import (
     GateMetrics,
     GateResult,
 )
-from harness.addons.lab._stubs import describe_stubs
+from harness.addons.lab.stubs import describe_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster import Versions
-from harness.cluster._ovs_restart.counting import find_worst_restarts
-from harness.cluster._runs.explanation import StepReference
-from harness.cluster._runs.symptom import FAILED_SCRIPT
+from harness.cluster.ovs_restart.counting import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.runs.explanation import StepReference
+from harness.cluster.runs.symptom import FAILED_SCRIPT
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.single_run import Verdict
-from harness.report._rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
-from harness.report._switch_text import format_switch_facts, serialize_restarts
+from harness.report.rehearsal_parts.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
+from harness.report.switch_text import format_switch_facts, serialize_restarts
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean

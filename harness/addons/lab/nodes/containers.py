@@ -8,8 +8,8 @@ from collections.abc import Callable, Mapping
 from fake_kube import api_errors
 from fake_kube.objects import Object, uid
 from harness.addons.lab.clock import LabClock
-from harness.addons.lab.nodes._helm import HelmRelease
 from harness.addons.lab.nodes.backends import SimulatedNodes, create_nodes
+from harness.addons.lab.nodes.helm import HelmRelease
 from harness.addons.lab.nodes.system_tools import system_programs
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.shell.coreutils import standard_programs

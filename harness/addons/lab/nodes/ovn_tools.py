@@ -10,9 +10,9 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from fake_kube._ovn_remote import read_ovn_remote
 from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
+from fake_kube.ovn_remote import read_ovn_remote
 from fake_raft import Disk, Network, Process, StartRefused
 from fake_raft.disk import Header, NoteRecord
 from fake_raft.profile import Profile
@@ -34,13 +34,13 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster import DATABASES, Database, _northd_lock, northd_probe, raft_status
-from harness.cluster._backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
-from harness.cluster._backups.row_difference import TRANSACTION_COMMENT
-from harness.cluster._ports.router_ports import SELECT_ROUTER_PORTS
-from harness.cluster._ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
+from harness.cluster import DATABASES, Database, northd_lock, northd_probe, raft_status
 from harness.cluster.addresses import host_of
+from harness.cluster.backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
+from harness.cluster.backups.row_difference import TRANSACTION_COMMENT
 from harness.cluster.client_ports.probes import TIMED_OUT
+from harness.cluster.ports.router_ports import SELECT_ROUTER_PORTS
+from harness.cluster.ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
 
@@ -305,7 +305,7 @@ class OvnTools:
         Such targets are ovn-northd, ovn-controller and manually started servers. Return None for any other target.
         """
         if posixpath.basename(target).startswith("ovn-northd"):
-            if len(args) != 1 or args[0] not in (*_northd_lock.QUERY, *_northd_lock.REQUEUE):
+            if len(args) != 1 or args[0] not in (*northd_lock.QUERY, *northd_lock.REQUEUE):
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(args)}: not supported by the lab")
             reply = self._cluster.control_northd(self._machine.name, *args)
             return call.write_lines(reply.text.splitlines()) if reply.ok else call.fail(reply.text)

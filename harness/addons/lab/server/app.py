@@ -25,11 +25,9 @@ from aiohttp import web
 from fake_kube import api_errors, resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
-from harness.addons.cmdline._helm.charts import Assumption
+from harness.addons.cmdline.helm.charts import Assumption
 from harness.addons.cmdline.normalize import strip_wrappers
 from harness.addons.lab._ovnswap_program import run_ovnswap
-from harness.addons.lab._stubs import Stub
-from harness.addons.lab._workloads import targets_absent_application
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import TICK_SECONDS, LabClock
 from harness.addons.lab.kube import schemas
@@ -54,6 +52,8 @@ from harness.addons.lab.server.exec_websocket import PROTOCOLS, ExecChannels, ru
 from harness.addons.lab.server.rbac import AccessControl, RequestAttributes, User
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.addons.lab.state_dirs import HOST
+from harness.addons.lab.stubs import Stub
+from harness.addons.lab.workloads import targets_absent_application
 from harness.errors import OvnswapError
 
 T = TypeVar("T")

@@ -28,7 +28,6 @@ from harness.addons.lab.shell._awk.parser import check_assignable, unescape_stri
 from harness.addons.lab.shell._awk.runtime import AwkState
 from harness.addons.lab.shell._grep import compile_grep_patterns, run_grep
 from harness.addons.lab.shell._sed import StreamEditor, parse_sed_script
-from harness.addons.lab.shell._tar import tar
 from harness.addons.lab.shell.expressions import apply_printf, to_number, translate_posix_regex, unescape
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes, as_prefix
 from harness.addons.lab.shell.interpreter import (
@@ -41,6 +40,7 @@ from harness.addons.lab.shell.interpreter import (
     ShellProgram,
     Unknown,
 )
+from harness.addons.lab.shell.tar import tar
 
 DISK_SIZE_KIB = 100 << 20
 """The disk size of each node, in KiB."""

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.observed_steps import find_kicks
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._runs.actual_state import with_lab_reports
 from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
+from harness.cluster.runs.actual_state import with_lab_reports
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants.actions import OPERATOR, STOP_SERVERS, OperatorAction
 from harness.invariants.procedure import KickConfirmed
-from harness.runner._explain.trace import RunTrace
+from harness.runner.explain.trace import RunTrace
 from harness.runner.session import Observer
 
 Change = tuple[str, tuple[object, ...]]

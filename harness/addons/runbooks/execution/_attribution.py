@@ -13,14 +13,14 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.runbooks.execution._evidence import ScriptEvidence, describe_change
+from harness.addons.runbooks.execution.evidence import ScriptEvidence, describe_change
 from harness.cluster import CENTRAL, DATABASES, Database, health
-from harness.cluster._runs.quorum import QuorumSample
-from harness.cluster._runs.symptom import Symptom
 from harness.cluster.problem_tags import SetBy, ValueMismatch
+from harness.cluster.runs.quorum import QuorumSample
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants import Violation
-from harness.invariants._damage import Damage, rate_damage
 from harness.invariants.actions import STOP_SERVERS
+from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.procedure import (
     FilesAfterRemoval,
     KickConfirmed,
@@ -29,12 +29,12 @@ from harness.invariants.procedure import (
     WorstMargin,
     kicked_host,
 )
-from harness.runner._explain import remedies
-from harness.runner._explain.causes import STALL_ONSET, Cause, Event, concerns_node, is_disruptive
-from harness.runner._explain.failure import PREDICTION_SECONDS, RECENT_CHANGES
-from harness.runner._explain.remedies import Remedy
-from harness.runner._explain.stalls import Stall
-from harness.runner._explain.trace import Change
+from harness.runner.explain import remedies
+from harness.runner.explain.causes import STALL_ONSET, Cause, Event, concerns_node, is_disruptive
+from harness.runner.explain.failure import PREDICTION_SECONDS, RECENT_CHANGES
+from harness.runner.explain.remedies import Remedy
+from harness.runner.explain.stalls import Stall
+from harness.runner.explain.trace import Change
 from harness.util.tagged_text import find_tag, has_tag
 
 MAX_PENDING_HOSTS = 2

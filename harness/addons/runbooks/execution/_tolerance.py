@@ -11,8 +11,8 @@ from functools import partial
 from harness.cluster import DATABASES
 from harness.cluster.forecast import Standing
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.rehearsal.faults._tolerance import CHECK_INTERVAL, ToleranceWatch
-from harness.rehearsal.search._tolerance_log import Period
+from harness.rehearsal.faults.tolerance import CHECK_INTERVAL, ToleranceWatch
+from harness.rehearsal.search.tolerance_log import Period
 
 
 class ScriptTolerance:

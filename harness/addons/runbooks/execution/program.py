@@ -12,18 +12,16 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
 
-from harness.addons.cmdline._ovnswap_syntax import find_changed_nodes
-from harness.addons.lab._script_paths import SCRIPT_ROOT, choose_script_directory, count_parents, join_path
-from harness.addons.lab._stubs import get_stubs
+from harness.addons.cmdline.ovnswap_syntax import find_changed_nodes
 from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.sandbox._stub_mounts import mount_stubs, rewrite_stub_paths
 from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS
+from harness.addons.lab.sandbox.stub_mounts import mount_stubs, rewrite_stub_paths
+from harness.addons.lab.script_paths import SCRIPT_ROOT, choose_script_directory, count_parents, join_path
 from harness.addons.lab.state_dirs import read_bundled_file
+from harness.addons.lab.stubs import get_stubs
 from harness.addons.runbooks import infer_cluster, reader
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
-from harness.addons.runbooks._new_nodes import add_new_nodes, apply_stated_nodes
 from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
-from harness.addons.runbooks._stated_size import apply_stated_size, pair_names_with_addresses
 from harness.addons.runbooks.formats import markdown
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
@@ -36,7 +34,9 @@ from harness.addons.runbooks.formats.source_file import (
     read_script,
     rewrite_script_paths,
 )
+from harness.addons.runbooks.new_nodes import add_new_nodes, apply_stated_nodes
 from harness.addons.runbooks.player import READING_SECONDS
+from harness.addons.runbooks.stated_size import apply_stated_size, pair_names_with_addresses
 from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec

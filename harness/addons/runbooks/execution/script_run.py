@@ -16,9 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness import executors
-from harness.addons.cmdline._helm.charts import Assumption, KnownHarm
-from harness.addons.lab._stubs import get_stubs
-from harness.addons.lab._workloads import watch_image_changes
+from harness.addons.cmdline.helm.charts import Assumption, KnownHarm
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import LabClock, Over, ScriptClock
 from harness.addons.lab.kube.objects import LabObjects
@@ -30,53 +28,55 @@ from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand, assess_unsupported
 from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
-from harness.addons.runbooks._stub_rules import suggest_stubs
+from harness.addons.lab.stubs import get_stubs
+from harness.addons.lab.workloads import watch_image_changes
 from harness.addons.runbooks.command_table import installs_database_file
 from harness.addons.runbooks.execution._actions import ActionReporter
 from harness.addons.runbooks.execution._attribution import Blame, attribute_failure, attribute_stall
-from harness.addons.runbooks.execution._evidence import ScriptEvidence
-from harness.addons.runbooks.execution._evidence import describe_change as describe_change  # noqa: PLC0414
-from harness.addons.runbooks.execution._plan_executor import PLAN_CLIENT, PlanExecutor, resume_stopped_change
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
+from harness.addons.runbooks.execution.evidence import ScriptEvidence
+from harness.addons.runbooks.execution.evidence import describe_change as describe_change  # noqa: PLC0414
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
+from harness.addons.runbooks.execution.plan_executor import PLAN_CLIENT, PlanExecutor, resume_stopped_change
 from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.addons.runbooks.execution.program import infer_program_cluster as infer_program_cluster  # noqa: PLC0414
 from harness.addons.runbooks.execution.recovery_causes import RecoveryMistake, RecoveryObserver
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
-from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
+from harness.addons.runbooks.formats.member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.source_file import decode_placeholders, rewrite_script_paths
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
+from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster._runs.pod_stops import PodStop
-from harness.cluster._runs.symptom import FAILED_SCRIPT, Symptom, with_symptom
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
 from harness.cluster.recording import Margin, MarkKind, Recording
+from harness.cluster.runs.pod_stops import PodStop
+from harness.cluster.runs.symptom import FAILED_SCRIPT, Symptom, with_symptom
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import Grade, NoLostWrite, Violation
-from harness.invariants._damage import Damage, rate_damage
+from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.steps import Step
-from harness.rehearsal._old_files import faulty_nodes
-from harness.rehearsal._stall_limit import select_limited_history, select_stall_limit
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import OperatorFault, bridge_peer, get_fault
 from harness.rehearsal.lab_setup import apply_initial_faults, transfer_initial_leadership
-from harness.rehearsal.search._tolerance_log import Period
+from harness.rehearsal.old_files import faulty_nodes
+from harness.rehearsal.search.tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.stall_limit import select_limited_history, select_stall_limit
 from harness.rehearsal.verdict import (
     RunFindings,
     Verdict,
     give_verdict,
     is_safety_violation,
 )
-from harness.runner._explain.known_issues import KnownIssues, find_known_issues
-from harness.runner._explain.remedies import KICK_FROM_BOTH
-from harness.runner._explain.stalls import find_longest_stall
+from harness.runner.explain.known_issues import KnownIssues, find_known_issues
+from harness.runner.explain.remedies import KICK_FROM_BOTH
+from harness.runner.explain.stalls import find_longest_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail

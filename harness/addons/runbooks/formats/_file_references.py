@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness.addons.lab._script_paths import count_parents, join_path
+from harness.addons.lab.script_paths import count_parents, join_path
 
 _WORD = re.compile(r"\$?[\w./-]+")
 _COMPUTED_PREFIX = re.compile(r"^(?:\$\w+)?/*")

@@ -12,10 +12,10 @@ from functools import reduce
 from textwrap import dedent
 from typing import Any
 
-from harness.addons.cmdline._helm.charts import has_central_values
-from harness.addons.cmdline._helm.errors import HelmError
-from harness.addons.cmdline._helm.values import SHOWN_VALUES_VARIABLE
-from harness.addons.cmdline._helm.values_file import merge_values, parse_values_file
+from harness.addons.cmdline.helm.charts import has_central_values
+from harness.addons.cmdline.helm.errors import HelmError
+from harness.addons.cmdline.helm.values import SHOWN_VALUES_VARIABLE
+from harness.addons.cmdline.helm.values_file import merge_values, parse_values_file
 from harness.addons.runbooks.formats.source_file import SourceCommand, encode_placeholders
 
 

@@ -14,8 +14,8 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from harness.addons.cmdline import detect
-from harness.addons.runbooks.formats._member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER
+from harness.addons.runbooks.formats.member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.source_file import SourceCommand
 
 if TYPE_CHECKING:

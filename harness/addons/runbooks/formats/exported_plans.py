@@ -26,7 +26,7 @@ from harness.cluster import ClusterView
 from harness.cluster.rollout_order import DELETION_COST
 from harness.procedures.plan import Plan, Target, migrate_steps
 from harness.procedures.steps import Step, from_dict
-from harness.report._exports.cluster_identity import remove_cluster_check
+from harness.report.exports.cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
 
 PLAN_MARKER_PATTERN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")

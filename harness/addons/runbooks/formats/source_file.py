@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.addons.cmdline import bash_grammar
-from harness.addons.cmdline._helm.chart_source import CHART_FILES
-from harness.addons.lab._script_paths import choose_script_directory
+from harness.addons.cmdline.helm.chart_source import CHART_FILES
+from harness.addons.lab.script_paths import choose_script_directory
 from harness.addons.runbooks.formats._file_references import FileReferences
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.errors import BadInput
-from harness.report._exports.cluster_identity import remove_cluster_check
+from harness.report.exports.cluster_identity import remove_cluster_check
 from harness.util.bounded_read import MIB, read_bounded
 from harness.util.phrases import count_noun
 from harness.util.terminal_text import decode_text

@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from harness.addons.runbooks.lint import _step_edits
-from harness.addons.runbooks.lint._step_edits import FALLBACK_RULE, find_step_edits, select_rule
+from harness.addons.runbooks.lint import step_edits
 from harness.addons.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -24,11 +23,12 @@ from harness.addons.runbooks.lint.base import (
     Rule,
     build_rule,
 )
+from harness.addons.runbooks.lint.step_edits import FALLBACK_RULE, find_step_edits, select_rule
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import KeepPodForLast, Step
 
-MISSING, MOVED, NEW = _step_edits.MISSING, _step_edits.MOVED, _step_edits.NEW
+MISSING, MOVED, NEW = step_edits.MISSING, step_edits.MOVED, step_edits.NEW
 
 
 class PlanEdit(NamedTuple):

@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from harness import __version__
-from harness.addons.lab._stubs import describe_stubs, get_stubs
+from harness.addons.lab.stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.lint import ERROR, NOTE, RULES, WARNING, LintFinding
 from harness.addons.runbooks.lint.rules import LINE_RULES

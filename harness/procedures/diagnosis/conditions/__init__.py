@@ -4,21 +4,19 @@
 ``docs/internals/development.md`` explains how to add a condition.
 """
 
-from harness.procedures.diagnosis import _upgrades
+from harness.procedures.diagnosis import upgrades
 from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import (
     _empty_nb,
-    _logged_faults,
-    _old_configuration,
-    _truncated_input,
-    _wrong_values,
     access,
     client_ports,
     installation,
+    logged_faults,
     majority,
     nb_leader,
     nodes,
     non_members,
+    old_configuration,
     outage,
     plan_blockers,
     size,
@@ -26,14 +24,16 @@ from harness.procedures.diagnosis.conditions import (
     storage,
     symptoms,
     tls,
+    truncated_input,
+    wrong_values,
 )
 
 CATALOGUE: tuple[Condition, ...] = (
-    _wrong_values.detect_unexplained_state,
-    _wrong_values.detect_invalid_node_ips,
-    _truncated_input.detect_truncated_input,
+    wrong_values.detect_unexplained_state,
+    wrong_values.detect_invalid_node_ips,
+    truncated_input.detect_truncated_input,
     access.detect_exec_failure,
-    _old_configuration.detect_old_configuration,
+    old_configuration.detect_old_configuration,
     *(
         non_members.detect_last_copy,
         stale_input.detect_outdated_input,
@@ -41,7 +41,7 @@ CATALOGUE: tuple[Condition, ...] = (
         non_members.detect_second_cluster,
     ),
     _empty_nb.detect_empty_nb,
-    *(outage.detect_missing_tls, _logged_faults.detect_expired_certificate, _logged_faults.detect_invalid_certificate),
+    *(outage.detect_missing_tls, logged_faults.detect_expired_certificate, logged_faults.detect_invalid_certificate),
     outage.detect_all_addresses_changed,
     *(
         majority.detect_unreachable_majority,
@@ -71,7 +71,7 @@ CATALOGUE: tuple[Condition, ...] = (
         plan_blockers.detect_stale_members,
     ),
     *(
-        _wrong_values.detect_differing_node_address,
+        wrong_values.detect_differing_node_address,
         nodes.detect_changed_address,
         nodes.detect_deleted_node_object,
         nodes.detect_dead_drained_node,
@@ -86,7 +86,7 @@ CATALOGUE: tuple[Condition, ...] = (
     ),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
     *(client_ports.detect_blocked_port, client_ports.detect_unchecked_ports),
-    *(_logged_faults.detect_recent_error, _logged_faults.detect_possible_error, _logged_faults.detect_unread_logs),
+    *(logged_faults.detect_recent_error, logged_faults.detect_possible_error, logged_faults.detect_unread_logs),
     _empty_nb.detect_unread_ports,
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
     *(plan_blockers.HALFWAY, nodes.detect_label_mismatch, nodes.detect_unschedulable_node),
@@ -106,7 +106,7 @@ CATALOGUE: tuple[Condition, ...] = (
         size.detect_low_memory_limit,
         size.detect_short_election_timer,
         size.detect_overridden_election_timer,
-        _upgrades.detect_unfinished_upgrade,
+        upgrades.detect_unfinished_upgrade,
         installation.detect_known_ovs_bugs,
     ),
 )

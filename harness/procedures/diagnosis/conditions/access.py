@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Report
-from harness.cluster._unqueried import find_failed_queries, is_unqueried_voter
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures.diagnosis._exec_advice import advise_on_failed_exec
+from harness.cluster.unqueried import find_failed_queries, is_unqueried_voter
 from harness.procedures.diagnosis.base import Files, condition
+from harness.procedures.diagnosis.exec_advice import advise_on_failed_exec
 from harness.procedures.diagnosis.servers import configured_servers
 
 EXEC_FAILED = "exec-failed"

@@ -8,13 +8,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report
-from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
+from harness.cluster.running_releases import find_central_releases
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.conditions._wrong_values import UNEXPLAINED_STATE
+from harness.procedures.diagnosis.conditions.wrong_values import UNEXPLAINED_STATE
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.steps.command_lines import set_env_command
 from harness.util.quoting import word

@@ -14,12 +14,12 @@ from harness.procedures.advice_tags import (
     request_output,
 )
 from harness.procedures.diagnosis import advice_commands, plan_checks
-from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
-from harness.procedures.diagnosis._failing_pods import with_cause
-from harness.procedures.diagnosis._kubelet_advice import advise_kubelet_restart
+from harness.procedures.diagnosis.advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
 from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
+from harness.procedures.diagnosis.failing_pods import with_cause
+from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
     configured_servers,

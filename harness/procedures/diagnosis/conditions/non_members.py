@@ -20,7 +20,7 @@ from harness.cluster.database_copy import (
 )
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures._advice.remedy import CopyRecovery, FileComparison
+from harness.procedures.advice.remedy import CopyRecovery, FileComparison
 from harness.procedures.advice_tags import (
     Advice,
 )

@@ -12,8 +12,8 @@ from harness.cluster.preflight import Check
 from harness.cluster.start_failure import FailureCause, StartFailure
 from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.diagnosis._failing_pods import with_cause
 from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.diagnosis.failing_pods import with_cause
 from harness.util.phrases import join_names
 
 _OUTAGE_FINDING_IDS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "ROLLOUT", "label")

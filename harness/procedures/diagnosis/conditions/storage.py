@@ -7,14 +7,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Report, health
-from harness.cluster._file_cluster_id import has_other_cluster_id
 from harness.cluster.database_copy import is_foreign, reason_to_keep_files
 from harness.cluster.file_check import get_file_damage
+from harness.cluster.file_cluster_id import has_other_cluster_id
 from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import Check
 from harness.cluster.symptoms import SymptomKind
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.diagnosis._advice_forecast import describe_pod_restart
+from harness.procedures.diagnosis.advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.stale_input import MAX_EVIDENCE_LINES
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster._missing_files import NOT_LISTED
-from harness.cluster._transfer_risk import can_transfer_stop_leader
 from harness.cluster.file_check import get_file_damage
+from harness.cluster.missing_files import NOT_LISTED
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition

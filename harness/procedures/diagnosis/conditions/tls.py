@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
-from harness.cluster._running_releases import find_central_releases
 from harness.cluster.kube_ovn_releases import keeps_raft_on_tcp
 from harness.cluster.preflight import Check
+from harness.cluster.running_releases import find_central_releases
 from harness.cluster.tls import is_tls_enabled as is_tls_enabled  # noqa: PLC0414
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.gate._baselines.approvals import APPROVALS_FILE, ComparisonFinding, apply_approvals, parse_approvals
+from harness.addons.gate.baselines.approvals import APPROVALS_FILE, ComparisonFinding, apply_approvals, parse_approvals
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import gate_plan
 from harness.addons.gate.report.github import format_annotations, format_job_summary

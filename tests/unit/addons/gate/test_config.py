@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.gate._config import MAX_CONFIG_BYTES, Statement, find_config, load_config
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.config import MAX_CONFIG_BYTES, Statement, find_config, load_config
 from harness.cli.commands import gate
 from harness.errors import BadInput, ExitCode
 from tests.support.cli import error_of, ovnswap

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate._baselines.approvals import APPROVALS_FILE
-from harness.cluster._ovs_restart.counting import SwitchRestarts
-from harness.rehearsal._skipped_handovers import SkippedHandovers
+from harness.addons.gate.baselines.approvals import APPROVALS_FILE
+from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.rehearsal.case import PlannedFault, Position
-from harness.report._switch_text import describe_skipped_handovers
+from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.report.switch_text import describe_skipped_handovers
 from tests.support.cli import ovnswap
 from tests.support.harmless_edits import ADD, HarmlessEdit
 

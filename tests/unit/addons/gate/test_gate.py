@@ -45,7 +45,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
-from harness.runner._explain import remedies
+from harness.runner.explain import remedies
 from tests.support.cli import error_message, ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate import OLD_NODE, SINGLE_RUN, UPSTREAM, exported, upstream

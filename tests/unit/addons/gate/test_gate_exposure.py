@@ -10,8 +10,8 @@ import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
 from harness.addons.gate import script_campaign
-from harness.addons.gate._cases.first_round import split_first_round
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.addons.gate.cases.first_round import split_first_round
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, gate_plan
 from harness.addons.gate.report.github import format_job_summary

@@ -7,21 +7,21 @@ from itertools import takewhile
 
 import pytest
 
-from harness.addons.gate._baselines.approvals import PullRequestApproval, apply_approvals
-from harness.addons.gate._baselines.base_runs import OTHER_SEEDS, BaseRuns
-from harness.addons.gate._baselines.fault_mapping import map_faults
-from harness.addons.gate._baselines.inheritance import explain_new_failure
-from harness.addons.gate._settings import PullRequest
+from harness.addons.gate.baselines.approvals import PullRequestApproval, apply_approvals
+from harness.addons.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
+from harness.addons.gate.baselines.fault_mapping import map_faults
+from harness.addons.gate.baselines.inheritance import explain_new_failure
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.github import format_annotations, format_job_summary
 from harness.addons.gate.report.junit import format_junit
 from harness.addons.gate.report.page import gate_page
 from harness.addons.gate.report.text import format_gate_report
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED
+from harness.addons.gate.settings import PullRequest
 from harness.addons.gate.stages import StageCase, build_stages
 from harness.addons.gate.subject import Subject, built_in_subjects
-from harness.cluster._runs.explanation import Explanation
 from harness.cluster.event_tags import Outage
+from harness.cluster.runs.explanation import Explanation
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position

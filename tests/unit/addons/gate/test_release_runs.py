@@ -6,8 +6,8 @@ from itertools import takewhile
 
 import pytest
 
-from harness.addons.gate._cases.selection import CaseSelection, Shard
 from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
+from harness.addons.gate.cases.selection import CaseSelection, Shard
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.text import format_gate_report, gate_data

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from bench.first_failure.bugs import BUGS
-from harness.addons.gate._cases.selection import CaseSelection, Shard
+from harness.addons.gate.cases.selection import CaseSelection, Shard
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.stages import build_plan_stages
 from harness.addons.gate.subject import built_in_subjects

@@ -8,8 +8,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.addons.gate._cases.selection import CaseSelection
 from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
+from harness.addons.gate.cases.selection import CaseSelection
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.github import format_job_summary
 from harness.addons.gate.report.junit import format_junit

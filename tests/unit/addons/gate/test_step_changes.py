@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.addons.gate._baselines.step_changes import StepChanges, compare_steps
+from harness.addons.gate.baselines.step_changes import StepChanges, compare_steps
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
 from harness.addons.gate.subject import Subject, built_in_subjects, subjects_from_file
 from harness.addons.runbooks.lint import ERROR, WARNING

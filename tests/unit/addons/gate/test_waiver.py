@@ -22,9 +22,9 @@ from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
 from harness.rehearsal import single_run
-from harness.rehearsal._fault_free_rules import has_unaccepted_stall
-from harness.rehearsal._waiver import find_waived_steps
+from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.waiver import find_waived_steps
 from tests.support.cli import ovnswap
 from tests.support.gate import SINGLE_RUN
 

@@ -8,7 +8,7 @@ import pytest
 
 from harness.addons.pasted.facts import PASTE_ADVICE
 from harness.addons.pasted.reader import Text, read_cluster
-from harness.cluster._logs.lines import MEANINGS
+from harness.cluster.logs.lines import MEANINGS
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
 from harness.procedures.remedies import diagnose

@@ -9,7 +9,7 @@ import pytest
 from harness.addons.pasted.collect import redact
 from harness.addons.pasted.reader import Text, gather_facts
 from harness.cluster import NodeFiles
-from harness.cluster._file_source import FileSource
+from harness.cluster.file_source import FileSource
 from harness.errors import BadInput
 from tests.support.paths import TRANSCRIPTS_DIR
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate._baselines.approvals import _describe_version
+from harness.addons.gate.baselines.approvals import _describe_version
 from harness.addons.gate.subject import Subject
-from harness.addons.lab._stubs import Stub, use_stubs
+from harness.addons.lab.stubs import Stub, use_stubs
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.cmdline._other_workloads import find_other_workloads
-from harness.addons.lab._workloads import targets_absent_application, watch_image_changes
+from harness.addons.cmdline.other_workloads import find_other_workloads
+from harness.addons.lab.workloads import targets_absent_application, watch_image_changes
 from harness.addons.runbooks.execution.script_run import run_script
 from harness.addons.runbooks.unreached import Effect, find_effects
 from harness.cluster.spec import ClusterSpec

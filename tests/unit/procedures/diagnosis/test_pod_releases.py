@@ -7,14 +7,14 @@ import json
 import pytest
 
 from harness.cluster import CENTRAL, ClusterView
-from harness.cluster._running_releases import select_simulated_release
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import REFUSED, WARN
+from harness.cluster.running_releases import select_simulated_release
 from harness.errors import ExitCode
 from harness.procedures import guarded, steps
-from harness.procedures._recovery.plan_parts import check_installation
 from harness.procedures.diagnosis import findings
-from harness.procedures.diagnosis._upgrades import advise_upgrade
+from harness.procedures.diagnosis.upgrades import advise_upgrade
+from harness.procedures.recovery.plan_parts import check_installation
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, PODS, SB
 from tests.support.views import A, B, C, Cluster, D, healthy

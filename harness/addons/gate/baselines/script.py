@@ -1,0 +1,165 @@
+"""Run a baseline that is a runbook or a program on the cases of the procedure under test."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from difflib import SequenceMatcher
+from functools import cache
+from pathlib import Path
+
+from harness.addons.gate import script_campaign
+from harness.addons.gate._scripts.program_lab import infer_program_lab
+from harness.addons.gate._scripts.summary import summarize_script_run
+from harness.addons.gate.baselines.error import UnusableBaseline
+from harness.addons.gate.baselines.fault_mapping import group_cases, map_faults
+from harness.addons.gate.baselines.step_changes import StepChanges
+from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
+from harness.addons.runbooks.execution.script_run import ScriptRun, describe_change
+from harness.cluster.procedure_names import ProcedureName
+from harness.errors import BadInput
+from harness.rehearsal.case import Case
+from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.worker_pool import campaign
+
+RunLookup = Callable[[Case], ScriptRun]
+"""A function that returns the run of the script under test for a fault-free case."""
+
+
+class _ScriptBaseline:
+    """Runs ``script`` on the cases of the procedure under test, which ``translate`` converts to its own cluster.
+
+    A script's faults are placed at its changes, so the fault-free runs of both versions show where a fault belongs.
+    ``find_run`` is None if the procedure is a plan. Only its fault-free cases are then repeated.
+    """
+
+    def __init__(self, script: Script, translate: Callable[[Case], Case], find_run: RunLookup | None) -> None:
+        self._script, self._translate, self._find_run = script, translate, find_run
+        self.fault_free_runs: dict[Case, ScriptRun] = {}
+
+    def run_cases(
+        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
+    ) -> Iterator[tuple[Case, RunSummary]]:
+        fault_free = {case: self._translate(replace(case, hits=())) for case in cases}
+        missing = [case for case in dict.fromkeys(fault_free.values()) if case not in self.fault_free_runs]
+        self.fault_free_runs.update(self._run(missing, jobs, should_stop))
+        with_faults: list[tuple[Case, Case]] = []
+        for case, own in fault_free.items():
+            if own not in self.fault_free_runs:
+                continue
+            if case.hits:
+                with_faults += [(mapped, case) for mapped in self._add_faults(own, case)]
+            else:
+                yield case, summarize_script_run(own, self.fault_free_runs[own])
+        originals = group_cases(with_faults)
+        for own, run in self._run(list(originals), jobs, should_stop):
+            yield from ((case, summarize_script_run(own, run)) for case in originals[own])
+
+    def _add_faults(self, own: Case, case: Case) -> list[Case]:
+        """Return the baseline's fault-free case ``own`` with each placement of the faults of ``case``."""
+        nodes = dict(zip(case.spec.node_names(), own.spec.node_names(), strict=False))
+        if self._find_run is None or own.spec.members != case.spec.members:
+            return []
+        faults = [replace(hit, node=nodes.get(hit.node, hit.node)) for hit in case.hits]
+        new, old = self._find_run(replace(case, hits=())), self.fault_free_runs[own]
+        times = [change.at for change in new.changes]
+        placements = map_faults(faults, _identify_changes(new), _identify_changes(old), first_step=0, times=times)
+        return [replace(own, hits=hits) for hits in placements]
+
+    def _run(
+        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
+    ) -> Iterator[tuple[Case, ScriptRun]]:
+        for case, result in campaign(self._script.run, cases, jobs, should_stop):
+            if result is not None and not result.stopped:
+                yield case, result
+
+
+class RunbookBaseline:
+    """The runner for a baseline that is a parsed runbook."""
+
+    def __init__(self, baseline: Subject, find_run: RunLookup | None = None) -> None:
+        self._baseline = baseline
+        script = Script.from_procedure(Path(baseline.file), baseline.data, baseline.verb)
+        self._runs = _ScriptBaseline(script, _to_script_case, find_run)
+
+    def __call__(
+        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
+    ) -> Iterator[tuple[Case, RunSummary]]:
+        applies_to = cache(self._applies_to)
+        return self._runs.run_cases([case for case in cases if applies_to(replace(case, hits=()))], jobs, should_stop)
+
+    def _applies_to(self, case: Case) -> bool:
+        try:
+            with closing(open_lab(case)) as lab:
+                self._baseline.bind(lab.view(), case.wanted.node)
+        except BadInput:
+            return False
+        return True
+
+
+class ProgramBaseline:
+    """The runner for a baseline that is a program.
+
+    The constructor runs the procedure's first case ``case``, and raises :class:`UnusableBaseline` if that fails to
+    test the baseline. ``way`` is the procedure's required execution method, which keeps their timing comparable.
+    """
+
+    def __init__(
+        self, baseline: Subject, case: Case, should_stop: Callable[[], bool], *, find_run: RunLookup, way: str = ""
+    ) -> None:
+        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data, way)
+        try:
+            self._spec = infer_program_lab(baseline)
+            self._first = self._script.run(self._translate(case), should_stop)
+            if not should_stop():
+                script_campaign.require_changes(self._script.path, self._first)
+                script_campaign.require_lab_dependencies(baseline, self._first)
+        except BadInput as error:
+            raise UnusableBaseline.because(baseline, error.seen) from error
+        self._runs = _ScriptBaseline(self._script, self._translate, find_run)
+        self._runs.fault_free_runs[self._translate(case)] = self._first
+
+    def __call__(
+        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
+    ) -> Iterator[tuple[Case, RunSummary]]:
+        return self._runs.run_cases(cases, jobs, should_stop)
+
+    def _translate(self, case: Case) -> Case:
+        """Return ``case``, but on the baseline's own nodes if it was written for other nodes."""
+        if self._spec.node_names() == case.spec.node_names():
+            return replace(case, spec=replace(self._spec, versions=case.spec.versions, begin=case.spec.begin))
+        return replace(case, spec=replace(self._spec, versions=case.spec.versions))
+
+    def has_other_addresses(self, case: Case) -> bool:
+        """Return whether the baseline's lab has other member addresses than that of ``case``."""
+        own, other = ({*spec.addresses()[: spec.members]} for spec in (self._spec, case.spec))
+        return own != other
+
+    def compare_changes(self, run: ScriptRun) -> StepChanges:
+        """Compare the cluster changes of the procedure's first run ``run`` with those of the baseline."""
+        old, new = self._first.changes, run.changes
+        matcher = SequenceMatcher(None, [change.what for change in old], [change.what for change in new], False)
+        lines, numbers = list[str](), list[int]()
+        for kind, old_start, old_end, new_start, new_end in matcher.get_opcodes():
+            if kind == "equal":
+                continue
+            lines += [f"- baseline {describe_change(change)}" for change in old[old_start:old_end]]
+            lines += [f"+ {describe_change(change)}" for change in new[new_start:new_end]]
+            # A dropped change is represented by the change that follows the gap.
+            numbers += range(new_start + 1, new_end + 1) or [min(new_start + 1, len(new))]
+        return StepChanges(tuple(dict.fromkeys(lines)), (), tuple(numbers))
+
+
+def _to_script_case(case: Case) -> Case:
+    if case.wanted.procedure == ProcedureName.SCRIPT:
+        return case
+    # For a script, a pace of 0 would select the default pause.
+    request = replace(SCRIPT_REQUEST, node=case.wanted.node)
+    return replace(case, wanted=request, pace=max(case.pace, KUBECTL_SECONDS))
+
+
+def _identify_changes(run: ScriptRun) -> list[str]:
+    return [change.what for change in run.changes]

@@ -1,0 +1,156 @@
+"""Emulate ``helm upgrade`` of the Kube-OVN chart on a lab node, on behalf of the script ``programs/helm``."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Mapping, Sequence
+
+from harness.addons.cmdline.helm.charts import Assumption, ChartUpgrade, read_upgrade
+from harness.addons.cmdline.helm.command import parse_helm_command
+from harness.addons.cmdline.helm.errors import HelmError, RejectedByHelm, UnsupportedHelmInput
+from harness.addons.cmdline.helm.values import SHOWN_VALUES_VARIABLE
+from harness.addons.cmdline.helm.waiting import POLL_SECONDS, Strategy, Wait
+from harness.addons.lab.protocols import LabCluster, Sleep
+from harness.addons.lab.shell.interpreter import ProgramCall, Unknown
+from harness.cluster import kube_objects
+from harness.cluster.other_containers import ADDRESS_VARIABLES
+from harness.procedures.steps import UpgradeChart
+
+START = "--continue=start"
+WAIT, ROLL_BACK, WAIT_FOR_ROLLBACK = "--continue=wait", "--continue=rollback", "--continue=wait-for-rollback"
+"""The last argument with which ``programs/helm`` requests each part of an upgrade."""
+
+
+def is_read_only_request(description: str) -> bool:
+    """Return whether ``description``, as in the change log, is a run of the node's ``helm`` that changes nothing."""
+    if (match := re.fullmatch(r"exec in \S+: helm (.*)", description, re.DOTALL)) is None:
+        return False
+    try:
+        return match[1] in (WAIT, WAIT_FOR_ROLLBACK) or parse_helm_command(match[1].split()).is_read_only
+    except HelmError:
+        return False
+
+
+class _UpgradeFailed(Exception):
+    """The upgrade ends with Helm's exit code 1 and this message."""
+
+
+class HelmRelease:
+    """The Helm release of a lab's Kube-OVN. Like Helm, it stores the values of the last successful upgrade.
+
+    ``assumptions`` collects what the upgrades had to assume about the real release.
+    """
+
+    def __init__(self, cluster: LabCluster, sleep: Sleep) -> None:
+        self._cluster, self._sleep = cluster, sleep
+        self.assumptions: tuple[Assumption, ...] = ()
+        self._last_upgrade: ChartUpgrade | None = None
+        # The revision that a rollback restores does not include later changes with kubectl or ovnswap.
+        self._stored_addresses = cluster.spec.addresses()[: cluster.spec.members]
+        self._started: tuple[ChartUpgrade, tuple[str, ...]] | None = None
+        """The upgrade that is in progress, and the addresses that it has set."""
+
+    async def run_helm(self, call: ProgramCall) -> int:
+        """Run one part of an upgrade for ``programs/helm``, and print the argument for the next part, if any.
+
+        A command such as ``ssh NODE helm upgrade`` runs all parts. It has no files, and its input may be a terminal.
+        """
+        try:
+            if call.words[-1:] == [START]:
+                part = self._start(call, call.words[:-1], _unpack_files(await call.streams.read()))
+            elif call.words in ([WAIT], [ROLL_BACK], [WAIT_FOR_ROLLBACK]):
+                part = await self._continue(call.words[0])
+            else:
+                part = self._start(call, call.words, {})
+                while part:
+                    part = await self._continue(part)
+        except _UpgradeFailed as error:
+            call.streams.err(f"Error: UPGRADE FAILED: {error}\n".encode())
+            return 1
+        except RejectedByHelm as error:
+            return call.fail(str(error))
+        except UnsupportedHelmInput as error:
+            raise Unknown(str(error)) from None
+        return call.write_lines([part] if part else [])
+
+    def _start(self, call: ProgramCall, arguments: Sequence[str], files: Mapping[str, bytes]) -> str:
+        """Rewrite the address lists and the replica count, and return the next part or "".
+
+        Any other change is recorded as unsupported.
+        """
+        command = parse_helm_command(arguments)
+        if command.is_read_only:
+            return ""
+        if not command.upgrades_kube_ovn:
+            raise Unknown(f"helm {' '.join(arguments)}: the lab supports only upgrades of the Kube-OVN chart")
+        shown_values = files.get(f"${SHOWN_VALUES_VARIABLE}", b"").decode(errors="replace")
+        upgrade = read_upgrade(command, files.get, shown_values).after(self._last_upgrade)
+        view, has_tls = self._cluster.view(), self._cluster.spec.has_tls
+        step = UpgradeChart(upgrade.addresses)
+        addresses = step.find_addresses(view)
+        change = upgrade.describe_unsimulated(view, has_tls=has_tls)
+        if change := change or upgrade.describe_unsafe_rollback(addresses, self._stored_addresses):
+            call.shell.record_unsupported(change)
+        self.assumptions = tuple(dict.fromkeys((*self.assumptions, *upgrade.list_assumptions(has_tls=has_tls))))
+        step.act(self._cluster, view)
+        if upgrade.wait.strategy is Strategy.NONE:
+            self._last_upgrade, self._stored_addresses = upgrade, addresses
+            return ""
+        self._started = upgrade, addresses
+        return WAIT
+
+    async def _continue(self, part: str) -> str:
+        """Run ``part`` of the upgrade that is in progress, and return the next part or ""."""
+        if self._started is None:
+            raise Unknown(f"helm {part}: not supported by the lab")
+        upgrade, addresses = self._started
+        if part == ROLL_BACK:
+            UpgradeChart(self._stored_addresses).act(self._cluster, self._cluster.view())
+            return WAIT_FOR_ROLLBACK
+        is_ready = await self._wait_until_ready(upgrade.wait)
+        if part == WAIT_FOR_ROLLBACK:
+            result = "has been rolled back" if is_ready else "its rollback has timed out too"
+            raise _UpgradeFailed(f"the release timed out, and {result}")
+        if is_ready:
+            self._last_upgrade, self._stored_addresses = upgrade, addresses
+            return ""
+        if upgrade.wait.rolls_back:
+            return ROLL_BACK
+        raise _UpgradeFailed(f"context deadline exceeded (--timeout {upgrade.wait.timeout:g}s)")
+
+    async def _wait_until_ready(self, wait: Wait) -> bool:
+        deadline = self._cluster.now() + wait.timeout
+        while not self._are_workloads_ready(wait):
+            remaining = deadline - self._cluster.now()
+            await self._sleep(max(0.0, min(POLL_SECONDS, remaining)))
+            # Do not compare the clock with the deadline again, because rounding can leave it just short forever.
+            if remaining <= POLL_SECONDS:
+                return self._are_workloads_ready(wait)
+        return True
+
+    def _are_workloads_ready(self, wait: Wait) -> bool:
+        """Check the workloads that have the addresses. An upgrade in the lab changes no others."""
+        kube = self._cluster.kube
+        with self._cluster.guard():
+            for kind, workloads in (("Deployment", kube.deployments), ("DaemonSet", kube.daemonsets)):
+                for workload in workloads.values():
+                    if workload.env.keys().isdisjoint(ADDRESS_VARIABLES):
+                        continue
+                    pods = (pod for pod in kube.pods_of(workload.app) if pod.active and pod.ready)
+                    updated = sum(pod.template.digest == workload.template_hash for pod in pods)
+                    if not wait.is_ready(kube_objects.parse_workload(kind, workload.item, ""), updated):
+                        return False
+        return True
+
+
+def _unpack_files(data: bytes) -> Mapping[str, bytes]:
+    """Return the files that ``programs/helm`` sends. Each has a line ``:NAME``, followed by its content in Base64."""
+    files: dict[str, bytes] = {}
+    for section in f"\n{data.decode(errors='replace')}".split("\n:")[1:]:
+        name, _, content = section.partition("\n")
+        try:
+            files.setdefault(name, base64.b64decode(content))
+        except ValueError:
+            raise Unknown("helm: the lab does not support this standard input") from None
+    return files

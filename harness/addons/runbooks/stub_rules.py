@@ -1,0 +1,98 @@
+"""Decide which programs can be stubbed. A stub must not hide a change to the cluster from the lab."""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+import re
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from harness.addons.cmdline import detect
+from harness.addons.cmdline.normalize import KUBECTL_PROVIDERS
+from harness.addons.lab.operator_shell import NODE_PROGRAMS
+from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS, WRAPPER_PROGRAMS
+from harness.addons.lab.shell.coreutils import standard_programs
+from harness.addons.lab.stubs import Stub, get_stubs
+from harness.addons.runbooks.formats.source_file import find_called_files, read_script
+from harness.addons.runbooks.unreached import find_changing_commands
+from harness.errors import BadInput
+
+_NAME = re.compile(r"\w[\w.+-]{0,99}", re.ASCII)
+_CLUSTER_TOOL = re.compile(r"kubectl-.*|ovnswap|ovsdb-.*|ov[sn]-\w*ctl|k|dd|shred|ip|init|helmfile|tofu")
+_RUNS_COMMANDS = re.compile(r"python[\d.]*|perl|ruby|node|[kz]sh|make|su|doas|watch|parallel|nsenter|chroot|busybox")
+_SHELL_BUILTINS = (
+    "declare",
+    "export",
+    "getopts",
+    "let",
+    "local",
+    "popd",
+    "pushd",
+    "readonly",
+    "shopt",
+    "unset",
+    "wait",
+)
+_SANDBOX_HELPERS = ("lacking", "limited_kubectl", "long_sleep", "long_ssh")
+
+
+def parse_stubs(values: Iterable[str]) -> tuple[Stub, ...]:
+    """Parse the values of ``--stub``, and return the stubs by name. Raise :class:`BadInput` for an invalid value."""
+    stubs: dict[str, Stub] = {}
+    for value in values:
+        path, _, output = value.partition("=")
+        name = posixpath.basename(path)
+        if not _NAME.fullmatch(name) or " " in path or re.search("[\0\ud800-\udfff]", output):
+            raise BadInput(
+                f"invalid --stub {value!r}",
+                why="expected a program name without arguments, and optionally = and text",
+                todo="for example: --stub amtool=silence-1",
+            )
+        if reason := _explain_refusal(name):
+            raise BadInput(
+                f"cannot stub {name}", why=reason, todo="stub only programs that the cluster does not notice"
+            )
+        if stubs.setdefault(name, Stub(name, output)).output != output:
+            raise BadInput(f"--stub {name} has two different outputs", todo="remove one of them")
+    return tuple(stubs[name] for name in sorted(stubs))
+
+
+def _explain_refusal(name: str) -> str:
+    """Return why the program ``name`` cannot be stubbed, or "" if it can."""
+    if name == "curl":  # Scripts use it for alerts and chat messages.
+        return ""
+    if name in WRAPPER_PROGRAMS or _RUNS_COMMANDS.fullmatch(name):
+        return "it runs other commands, which may change the cluster"
+    if name in (*standard_programs(asyncio.sleep, "", str), *_SHELL_BUILTINS, *_SANDBOX_HELPERS):
+        return "the lab provides it"
+    is_listed = name in (*EXTERNAL_PROGRAMS, *NODE_PROGRAMS, *KUBECTL_PROVIDERS)
+    if is_listed or _CLUSTER_TOOL.fullmatch(name) or detect.starts_with_command(f"{name} ARGUMENT"):
+        return "it can change the cluster or its nodes"
+    return ""
+
+
+def check_stubbed_files(path: Path, stubs: Sequence[Stub]) -> None:
+    """Raise :class:`BadInput` if a stub replaces the script ``path``, or a file it calls that changes the cluster."""
+    names = {stub.name for stub in stubs}
+    if path.name in names:
+        raise BadInput(f"cannot stub {path.name}", why="it is the file under test", todo="remove that --stub")
+    sources, texts = find_called_files(path, read_script(path))
+    for relative, text in texts.items():
+        name = posixpath.basename(relative)
+        if name in names and (commands := find_changing_commands(sources.get(relative, path.parent / relative), text)):
+            raise BadInput(
+                f"cannot stub {name}",
+                why=f"it changes the cluster: {commands[0].text[:120]}",
+                todo="stub the missing programs that it calls instead",
+            )
+
+
+def suggest_stubs(programs: Iterable[str]) -> str:
+    """Return advice to stub the missing ``programs``, or "" if none of them can be stubbed."""
+    names = {posixpath.basename(program) for program in programs} - {stub.name for stub in get_stubs()}
+    options = [f"--stub {name}" for name in sorted(names) if _NAME.fullmatch(name) and not _explain_refusal(name)]
+    if not options:
+        return ""
+    subject = "this program does" if len(options) == 1 else "these programs do"
+    return f"if {subject} not change the cluster, add {' '.join(options)} (NAME=OUTPUT sets the output)"

@@ -1,0 +1,348 @@
+"""Load one argument of ``ovnswap gate``, decide how to test it, and run the gate on it."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import product
+from pathlib import Path
+
+from harness.addons.gate import engine
+from harness.addons.gate.baselines.approvals import PullRequestApproval
+from harness.addons.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
+from harness.addons.gate.baselines.error import UnusableBaseline
+from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
+from harness.addons.gate.config import CONFIG_FILE
+from harness.addons.gate.engine import GateSettings
+from harness.addons.gate.result import GateResult
+from harness.addons.gate.subject import (
+    OPERATIONS_BY_PROCEDURE,
+    Subject,
+    built_in_subjects,
+    match_built_in_procedures,
+    subject_from_function,
+    subject_from_saved_plan,
+    subjects_from_file,
+)
+from harness.addons.gate.unreadable_export import reject_unreadable_export
+from harness.addons.runbooks import reader
+from harness.addons.runbooks.error_tags import ReadFailure
+from harness.addons.runbooks.formats.exported_plans import is_export
+from harness.addons.runbooks.formats.program_files import is_program
+from harness.addons.runbooks.formats.source_file import NotARunbook
+from harness.addons.runbooks.stated_size import SizeMismatch
+from harness.addons.runbooks.unreached import UnreachedChanges
+from harness.cli.inputs import programs
+from harness.cli.inputs.changed_files import check_not_procedure_module
+from harness.cli.inputs.files import TextFiles, plan_as_json
+from harness.cli.inputs.programs import (
+    check_single_procedure,
+    is_saved_plan,
+    read_bytes,
+    read_file,
+    warn_unchecked_rollback,
+)
+from harness.cli.options.gate import GateOptions
+from harness.cli.options.procedure import check_not_file_reference
+from harness.cli.output import (
+    PROGRESS_INTERVAL,
+    print_message,
+    status_line,
+)
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.errors import BadInput, parsing_file
+from harness.procedures.custom.own_steps import list_commands
+from harness.procedures.plan import is_python_procedure, load
+from harness.procedures.python_procedure import PythonProcedure
+from harness.report.rehearsal_parts.brief import format_first_failure
+from harness.util.phrases import count_noun
+from harness.util.tagged_text import has_tag
+
+
+@dataclass(frozen=True, slots=True)
+class GateInput:
+    """One loaded argument of ``ovnswap gate``: a file, or the name of a procedure.
+
+    ``subjects`` are the procedures that could be parsed, and ``parse_error`` is the error if parsing failed.
+    ``program`` is set if the file can be executed as a whole on this machine.
+    """
+
+    subjects: Sequence[Subject]
+    program: Subject | None = None
+    parse_error: BadInput | None = None
+    rejected: GateResult | None = None
+    """The failed result for an exported plan that cannot be run, because ovnswap does not understand an edit to it."""
+
+    @property
+    def procedure_count(self) -> int:
+        """The number of procedures that the gate runs for this argument."""
+        return 1 if self.program is not None else len(self.subjects)
+
+    def select_baseline(self, candidate: Subject) -> Subject:
+        """Return the procedure of this argument with which to compare ``candidate``.
+
+        That is the procedure for the same operation, such as ``remove``. A program that is executed as a whole is
+        compared with this argument executed in the same way.
+        """
+        for subject in (self.program, *self.subjects):
+            if subject is not None and subject.verb == candidate.verb:
+                return subject
+        raise UnusableBaseline(
+            f"the baseline has no procedure to {candidate.verb} a node", todo="pass a different baseline to --against"
+        )
+
+    def check_size(self, members: int | None) -> None:
+        """Raise :class:`BadInput` if the stated size does not apply, because the file is a plan for another size."""
+        for subject in self.subjects:
+            if members and subject.is_plan and members not in subject.member_counts:
+                size = count_noun(subject.member_counts[0], "member")
+                raise BadInput(
+                    f"{subject.label} is a plan for {size}, but the stated size is {members}",
+                    todo=f"plan again, or state {size} for this file with --members or in {CONFIG_FILE}",
+                )
+
+    def run_gate(self, settings: GateSettings, baseline: GateInput | None = None) -> list[GateResult]:
+        """Run the gate on this argument. Raises :class:`BadInput` if it can be neither run nor parsed."""
+        if self.rejected is not None:
+            return [self.rejected]
+        print_message(_format_start_line([self.program] if self.program else self.subjects, settings))
+        if self.program is None:
+            return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
+        try:
+            result = _run_gate(self.program, settings, baseline)
+        except (UnusableBaseline, SizeMismatch):
+            raise
+        except BadInput as error:
+            return self._run_without_program(self.program, error, settings, baseline)
+        if baseline is not None:
+            _add_parsed_step_changes(result, self.subjects, baseline.subjects, settings)
+        return [result]
+
+    def _run_without_program(
+        self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
+    ) -> list[GateResult]:
+        """Gate a file whose first run as a whole raised ``error``. Raise an error if there is no other method."""
+        from harness.addons.gate.script_stages import gate_idle_program
+
+        is_document = not is_program(program.file)
+        if self.parse_error is not None:
+            with suppress(BadInput):
+                if not is_document and (idle := gate_idle_program(program, settings)):
+                    return [idle]
+            if is_document or isinstance(self.parse_error, UnreachedChanges):
+                print_message(f"note: {error}")
+                raise self.parse_error from None
+            raise error
+        if not self.subjects:
+            raise error
+        if is_document:
+            return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
+        if program.arguments:  # The user has stated how the program runs, so no other method may replace that.
+            raise error
+        subjects = _mark_substituted(self.subjects, f"it cannot run as written: {error.seen}")
+        return [_run_parsed(subject, settings, baseline) for subject in subjects]
+
+
+def _mark_substituted(subjects: Sequence[Subject], reason: str) -> list[Subject]:
+    print_message(f"note: the gate fills in the nodes of {subjects[0].file}, because {reason}")
+    return [replace(subject, substitution=reason) for subject in subjects]
+
+
+def _run_parsed(subject: Subject, settings: GateSettings, baseline: GateInput | None) -> GateResult:
+    """Gate one procedure. If a runbook cannot run, return only its lint findings."""
+    try:
+        return _run_gate(subject, settings, baseline)
+    except BadInput as error:
+        if subject.is_plan or isinstance(error, UnusableBaseline):
+            raise
+        no_runs = engine.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
+        findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
+        return replace(no_runs, findings=findings, not_run_reason=str(error))
+
+
+def load_input(name: str, options: GateOptions) -> GateInput:
+    """Load one argument of the gate, and decide whether it is parsed into procedures, executed, or both.
+
+    A script or other program is executed if that is possible on this machine. So is a document with commands that
+    cannot be parsed. Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor executed.
+    """
+    if options.has_stated_nodes:
+        return GateInput([], _load_with_stated_nodes(name, options))
+    # Check for a saved plan first, so that a YAML plan is not mistaken for an Ansible playbook.
+    if Path(name).is_file() and is_saved_plan(read_bytes(name)):
+        return GateInput(load_subjects(name, options))
+    check_not_procedure_module(name)
+    # An export is executed step by step like a plan, even if it is a shell script.
+    if Path(name).is_file() and is_export(content := read_bytes(name)):
+        with parsing_file(name):
+            rejected = reject_unreadable_export(content, name)
+        return GateInput([], rejected=rejected) if rejected else GateInput(load_subjects(name, options))
+    is_executable, parse_error = is_program(name), None
+    subjects: list[Subject] = []
+    try:
+        subjects = load_subjects(name, options)
+    except BadInput as error:
+        has_no_commands = isinstance(error, NotARunbook) and not (is_executable and programs.calls_other_files(name))
+        needs_execution = has_tag(error.seen, ReadFailure.UNRECOGNIZED_LINE, ReadFailure.UNKNOWN_PURPOSE)
+        if has_no_commands or not (is_executable or needs_execution):
+            raise
+        parse_error = error
+    is_executable = is_executable or any(subject.runs_in_lab for subject in subjects)
+    data, arguments = read_file(name) if parse_error or is_executable else b"", options.arguments
+    if options.sandbox and (parse_error or is_executable) and (reason := programs.unavailable_reason()):
+        raise BadInput(
+            f"cannot run {name} on this machine",
+            why=reason,
+            todo="remove --sandbox; shell scripts do not need a sandbox",
+        )
+    reason = programs.unavailable_reason(name) if parse_error or is_executable else ""
+    reason = reason or programs.find_placeholder(data, name)
+    if parse_error and reason:
+        raise parse_error
+    if reason and is_program(name):
+        return GateInput(_mark_substituted(subjects, reason))
+    if reason or not (is_executable or parse_error):
+        return GateInput(subjects)
+    if options.node and not arguments and re.search(rb"\$\{?1\b", data):
+        arguments = (options.node,)
+    return GateInput(subjects, build_program(name, data, replace(options, arguments=arguments)), parse_error)
+
+
+def _load_with_stated_nodes(name: str, options: GateOptions) -> Subject:
+    """Return the file ``name`` as a program. Any other method would select the nodes itself, and ignore the table."""
+    if not Path(name).is_file() or is_saved_plan(content := read_bytes(name)) or is_export(content):
+        reason = "it is a plan or a Python procedure"
+    else:
+        reason = programs.unavailable_reason(name) or programs.find_placeholder(read_file(name), name)
+    if reason:
+        raise BadInput(
+            f"the keys new-nodes and down in {CONFIG_FILE} need a file that runs as written, but {name} cannot",
+            why=reason,
+            todo="remove these keys, and state a cluster file with the key file",
+        )
+    return build_program(name, read_file(name), options)
+
+
+def build_program(name: str, data: bytes, options: GateOptions) -> Subject:
+    """Return the subject for a program that runs as it is written, on the stated cluster."""
+    program = Subject.program(name, data, options.program_lab, options.arguments)
+    return replace(
+        program,
+        cluster_files=options.froms,
+        stated_members=options.members or 0,
+        max_stall=options.max_stall,
+        new_nodes=options.new_nodes,
+    )
+
+
+def load_subjects(text: str, options: GateOptions) -> list[Subject]:
+    """Return the procedures to test for the argument ``text``, which is a file name or a procedure name.
+
+    An existing file takes precedence over a procedure of the same name.
+    """
+    subjects = _find_subjects(text, options)
+    return [replace(subject, accept_stall=options.accept_stall, max_stall=options.max_stall) for subject in subjects]
+
+
+def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
+    base, cluster_files = options.user_cluster or DEFAULT_SPEC, options.froms
+    sizes = (options.members,) if options.members else ()
+    verb = "" if options.verb in (None, "all") else options.verb
+    if match_built_in_procedures(text) and not Path(text).exists():
+        subjects = [
+            subject for subject in built_in_subjects(text, sizes, base, cluster_files) if verb in ("", subject.verb)
+        ]
+        if not subjects:
+            raise BadInput(f"{text} has no procedure to {verb} a node", todo="remove --verb")
+        return subjects
+    if is_python_procedure(text) and not Path(text).exists():
+        return [subject_from_function(PythonProcedure.from_argument(text), verb, sizes, base, cluster_files)]
+    check_not_file_reference(text)
+    data = read_bytes(text, f", or name a built-in procedure: {', '.join(OPERATIONS_BY_PROCEDURE)}")
+    if is_saved_plan(data):
+        with parsing_file(text):
+            plan = load(plan_as_json(TextFiles().read(text, "")), text)
+            if verb not in ("", plan.verb):
+                raise BadInput(f"{text} has no procedure to {verb} a node", todo="remove --verb")
+            return [subject_from_saved_plan(plan, data, text, base, cluster_files)]
+    warn_unchecked_rollback(data, text)
+    if not options.verb:
+        with parsing_file(text):
+            check_single_procedure(data, text, DEFAULT_SPEC.label[0])
+    with parsing_file(text):
+        return subjects_from_file(data, text, options.node, options.verb or "", sizes, base, cluster_files)
+
+
+def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | None = None) -> GateResult:
+    baseline = against.select_baseline(subject) if against is not None else None
+    if settings.pull_request is not None and settings.pull_request.approvals:
+        gated = _to_recovery_script(subject) if subject.verb == PlanVerb.RECOVER and not subject.is_plan else subject
+        is_approved = PullRequestApproval(gated, baseline, settings).covers_fault_free_failures
+        settings = replace(settings, pull_request=replace(settings.pull_request, has_approved_failures=is_approved))
+    last_report = started = time.monotonic()
+    settings = replace(settings, on_first_failure=lambda number, run: print_message(format_first_failure(number, run)))
+    with status_line(f"gating {subject.label}") as show:
+
+        def report_progress(stage: str, runs: int, failed: int) -> None:
+            nonlocal last_report
+            now = time.monotonic()
+            message = f"{subject.label}: {stage}: {runs} run{'s' * (runs != 1)}, {now - started:.0f} s, {failed} failed"
+            if show is not None:
+                show(message)
+            elif now - last_report >= PROGRESS_INTERVAL:
+                last_report = now
+                print_message(message)
+
+        if subject.is_plan:
+            result = engine.gate_plan(subject, settings, report_progress, baseline)
+            if not result.variants:
+                return result
+            plan, _ = result.subject.plan(result.variants[0])
+            return replace(result, command_step_count=len(list_commands(plan)))
+        from harness.addons.gate import script_stages
+
+        if subject.verb == PlanVerb.RECOVER:
+            subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
+        run = script_stages.gate_program if subject.procedure == ProcedureName.SCRIPT else script_stages.gate_runbook
+        return run(subject, settings, report_progress, print_message, baseline)
+
+
+def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> str:
+    limits = []
+    if settings.runs:
+        limits.append(count_noun(settings.runs, "run"))
+    if settings.budget is not None:
+        limits.append(f"{settings.budget:g} s")
+    labels = ", ".join(subject.label for subject in subjects)
+    each = " for each" if len(subjects) > 1 else ""
+    if settings.uses_fixed_list:
+        timeout = f", with a timeout of {settings.budget:g} s{each}" if settings.budget is not None else ""
+        return f"gating {labels}: the fixed list of cases{timeout}"
+    return f"gating {labels}: the budget is {' or '.join(limits) or 'unlimited'}{each}"
+
+
+def _to_recovery_script(subject: Subject) -> Subject:
+    """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
+    part = reader.extract_procedure(subject.data, subject.file, subject.verb)
+    return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
+
+
+def _add_parsed_step_changes(
+    result: GateResult, subjects: Sequence[Subject], baselines: Sequence[Subject], settings: GateSettings
+) -> None:
+    """Add to a program's ``result`` how its parsed procedures differ from those of the baseline.
+
+    The runs show only the changes to the cluster. The parsed steps also include checks, waits and backups.
+    """
+    lines: list[str] = []
+    for subject, baseline in product(subjects, baselines):
+        if subject.verb == baseline.verb:
+            with suppress(UnusableBaseline):  # The comparison of the runs still applies.
+                changes = compare_steps_by_cluster(subject, baseline, subject.select_clusters(settings.profiles[:1]))
+                difference = merge_step_changes(changes.values())
+                lines += difference.lines
+                result.findings += difference.findings
+    result.step_changes = tuple(lines) or result.step_changes

@@ -1,0 +1,205 @@
+"""The options of ``ovnswap gate``, and the values that ovnswap.toml supplies for them."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, replace
+from functools import cache
+from pathlib import Path
+
+from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
+from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
+from harness.cli.inputs.files import display_name
+from harness.cli.inputs.paths import expand_directories
+from harness.cli.options.budget import parse_duration
+from harness.cli.options.values import ClusterOptions, OptionGroup, selected_versions
+from harness.cli.output import (
+    print_message,
+)
+from harness.cluster import Versions
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
+
+
+@dataclass(frozen=True, slots=True)
+class GateOptions(OptionGroup):
+    """The options of ``ovnswap gate``: what to test, on which clusters, and where to write the result."""
+
+    base: str | None
+    node: str
+    verb: str | None
+    members: int | None
+    froms: tuple[str, ...]
+    kubernetes: str | None
+    kube_ovn: str | None
+    ovs: str | None
+    time_budget: str | None
+    at_least: str | None
+    runs: int | None
+    jobs: int | None
+    replays: int
+    time_scale: float
+    corpus: Path | None
+    mutants: bool
+    as_is: bool
+    controller: str | None
+    manifests: Path | None
+    fault: str | None
+    strict: bool
+    sandbox: bool
+    report: Path | None
+    job_summary: Path | None
+    form: str
+    path: Path | None
+    details: bool
+    arguments: tuple[str, ...] = ()
+    """The arguments after ``--``."""
+    profiles: tuple[Versions, ...] = ()
+    """The combinations of releases that decide the verdict."""
+    share_budget: bool = False
+    accept_stall: bool = False
+    faults: str | None = None
+    shard: str | None = None
+    dask: str | None = None
+    stub: tuple[str, ...] = ()
+    config: Path | None = None
+    max_stall: float | None = None
+    other_profiles: tuple[Versions, ...] = ()
+    """The combinations of releases that can only add warnings."""
+    user_cluster: ClusterSpec | None = None
+    """The lab that copies the cluster in ``froms``."""
+    new_nodes: tuple[str, ...] = ()
+    """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
+    down: str | None = None
+    """The member that is down from the start, according to the procedure's table."""
+    pull_request: bool = False
+    base_directory: Path | None = None
+    """A copy of the current directory from the base commit, which ci/gate.sh provides."""
+
+    @property
+    def program_lab(self) -> ClusterSpec:
+        """The lab for programs: a copy of the user's cluster, or else the default lab with one spare node."""
+        members = self.members or DEFAULT_SPEC.members
+        spec = self.user_cluster or replace(DEFAULT_SPEC, members=members, spares=1, versions=self.profiles[0])
+        if self.down is None or self.down in spec.down:
+            return spec
+        return replace(spec, begin=(*spec.begin, ("node-loss", self.down)))
+
+    @property
+    def has_stated_nodes(self) -> bool:
+        return bool(self.new_nodes or self.down)
+
+    @property
+    def cluster(self) -> ClusterOptions:
+        return ClusterOptions(
+            kubernetes=self.kubernetes, kube_ovn=self.kube_ovn, ovs=self.ovs, time_scale=self.time_scale
+        )
+
+    def budget_seconds(self, default: str = "all") -> float | None:
+        """Return ``--time-budget`` in seconds, or None if it is ``all``. Use ``default`` if the option is not set."""
+        value = self.time_budget or default
+        return None if value == "all" else parse_duration(value)
+
+    def reject_options(self, mode: str, *names: str) -> None:
+        """Raise :class:`BadInput` if an option in ``names`` is set. These have no effect with the flag ``mode``."""
+        if option := next((name for name in names if getattr(self, name)), None):
+            todo = "remove --as-is" if mode == "--as-is" else "remove the option"
+            raise BadInput(f"--{option.replace('_', '-')} has no effect with {mode}", todo=todo)
+
+
+def load_gate_config(options: GateOptions, *, announces: bool = True) -> GateConfig:
+    """Return the configuration that ``--config`` names, or else the one in the repository, if any."""
+    path = options.config or find_config(Path.cwd())
+    if path is None:
+        return GateConfig()
+    config = load_config(path)
+    if announces:
+        print_message(f"using {config.locate(path.name)}")
+    config.check_tables()
+    return config
+
+
+def find_ignored_config(options: GateOptions, config: GateConfig, root: Path) -> Path | None:
+    """Return the configuration of the project in ``root``, if the gate uses another one without being told to."""
+    if options.config is not None or (nearest := find_config(root.resolve())) is None:
+        return None
+    return None if config.path is not None and nearest.samefile(config.path) else Path(os.path.relpath(nearest))
+
+
+def list_cluster_files(options: GateOptions) -> list[str]:
+    """Return the files below the current directory that state the cluster, and the targets of those that are links."""
+    path = options.config or find_config(Path.cwd())
+    config = load_config(path) if path is not None else GateConfig()
+    names = [*options.froms, *([str(path)] if path is not None else [])]
+    if not options.froms:
+        names += [config.locate(table.file) for table in (config.cluster, *config.procedures.values()) if table.file]
+    relative = (os.path.relpath(name) for name in (*names, *map(os.path.realpath, names)))
+    return [name for name in dict.fromkeys(relative) if name.partition(os.sep)[0] != os.pardir]
+
+
+class OptionResolver:
+    """Completes the command line's ``options`` for each procedure.
+
+    An option overrides the procedure's table in ``config``, which overrides the table of the cluster.
+    """
+
+    def __init__(self, options: GateOptions, config: GateConfig) -> None:
+        if options.froms and (options.members or options.mutants):
+            option = "--members" if options.members else "--mutants"
+            why = "the input files define the cluster"
+            raise BadInput(f"{option} has no effect with --from", why=why, todo="remove the option")
+        self._options, self._config = options, config
+        self._read_cluster = cache(_read_cluster)  # The input may be stdin, which can be read only once.
+
+    def resolve(self, name: str) -> GateOptions:
+        """Return the options for the gate's argument ``name``."""
+        options, cluster, procedure = self._options, self._config.cluster, self._config.find_procedure(name)
+        if procedure.file:  # The procedure's own cluster file replaces the whole stated cluster.
+            cluster = Statement(file=procedure.file, max_stall=cluster.max_stall)
+        overridden = {stub.partition("=")[0] for stub in options.stub}
+        options = replace(
+            options,
+            arguments=options.arguments or procedure.arguments,
+            stub=(*(stub for stub in procedure.stubs if stub.partition("=")[0] not in overridden), *options.stub),
+            max_stall=options.max_stall or procedure.max_stall or cluster.max_stall,
+            new_nodes=procedure.new_nodes,
+            down=procedure.down,
+        )
+        if not options.froms:  # A cluster file on the command line replaces the whole stated cluster.
+            # The stated OVS belongs to the stated Kube-OVN release.
+            is_other_release = bool(options.kube_ovn and cluster.kube_ovn and options.kube_ovn != cluster.kube_ovn)
+            options = replace(
+                options,
+                members=options.members or procedure.members or cluster.members,
+                kubernetes=options.kubernetes or cluster.kubernetes,
+                kube_ovn=options.kube_ovn or cluster.kube_ovn,
+                ovs=options.ovs or (None if is_other_release else cluster.ovs),
+                froms=(self._config.locate(cluster.file),) if cluster.file else (),
+            )
+            if options.froms and not Path(options.froms[0]).exists():
+                todo = f"correct the key file in {CONFIG_FILE}, or run: ovnswap collect | sh >FILE"
+                raise BadInput(f"cluster file {options.froms[0]} not found", todo=todo)
+        if not options.froms:
+            return _with_default_releases(options)
+        spec = self._read_cluster(options.froms, options.cluster)
+        if options.members or options.mutants:  # Another size needs other nodes, but keeps the releases.
+            return replace(options, froms=(), profiles=(spec.versions,))
+        return replace(options, profiles=(spec.versions,), user_cluster=spec)
+
+
+def _with_default_releases(options: GateOptions) -> GateOptions:
+    """Return ``options`` with the releases to test. The newest examined release replaces each unstated one."""
+    profiles = tuple(dict.fromkeys(selected_versions(options.cluster, profile) for profile in CURRENT_PROFILES))
+    if options.strict:
+        return replace(options, profiles=profiles)
+    return replace(options, profiles=profiles[:1], other_profiles=profiles[1:])
+
+
+def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions) -> ClusterSpec:
+    from harness.addons.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
+
+    cluster = spec_from_files(expand_directories(files), overrides)
+    print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")
+    for assumption in cluster.assumptions:
+        print_message(f"assumed: {assumption}")
+    return cluster.spec

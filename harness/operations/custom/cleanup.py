@@ -1,0 +1,126 @@
+"""Run a procedure's cleanup commands when its change is aborted or rolled back."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from harness.cluster import ClusterView
+from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord, utc_now
+from harness.errors import OvnswapError
+from harness.operations.custom.local_commands import warn_about_other_cluster
+from harness.operations.custom.step_records import find_author
+from harness.procedures.custom.own_steps import list_commands
+from harness.procedures.custom.pending_steps import PendingSteps, StepsNotRun
+from harness.procedures.membership import PlanOptions
+from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.planning import lookup
+from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.steps import RunCommand, Step
+from harness.runner.runner import procedure_option
+
+if TYPE_CHECKING:
+    from harness.executors.kube.executor import KubernetesExecutor
+    from harness.executors.kube.lease import LeaseLock
+
+_OPPOSITE_VERBS = {"remove": "add", "add": "remove"}
+
+
+class _LockedCluster(Protocol):
+    executor: KubernetesExecutor
+    lock: LeaseLock
+
+    def run_cleanup(self, plan: Plan) -> Iterator[tuple[Step, str]]: ...
+
+
+class Cleanup:
+    """The cleanup of the unfinished run ``record``. Its commands come from ``plan``, and never from the record."""
+
+    def __init__(self, locked: _LockedCluster, record: RunRecord, plan: Plan | None = None) -> None:
+        self._locked, self._record, self._plan = locked, record, plan
+        self._obstacle = "the procedure does not return them"
+        self._is_guarded = False
+
+    def load(self, procedure: str | None) -> None:
+        """Get the commands from the procedure that the operator named on the command line."""
+        if procedure is None or not is_python_procedure(procedure):
+            self._obstacle = "ovnswap takes commands only from a procedure that you name"
+            self._is_guarded = procedure is not None
+        else:
+            try:
+                self._plan = _call_procedure(procedure, self._record, self._locked.executor.view())
+            except OvnswapError as error:
+                self._obstacle = error.seen
+
+    def run(self, *, is_final: bool = False, is_rolled_back: bool = False) -> bool:
+        """Run the cleanup commands, and return whether the run is closed.
+
+        ``is_final`` means that the members need no further change. The run is then closed if it has no other step left,
+        or if the operator gives up those steps by naming the guarded procedure.
+
+        Raise :class:`StepsNotRun` if a command fails or is not available.
+        """
+        lock = self._locked.lock
+        record = next((run for run in lock.runs if run.run_id == lock.run_id), self._record)
+        pending = PendingSteps.from_record(record)
+        if not record.is_open and not is_rolled_back:
+            return True
+        left = self._run_commands(record, pending.select_cleanup())
+        is_done = not left.steps and (is_rolled_back or pending == pending.select_cleanup())
+        is_closed = is_final and (is_done or self._is_guarded)
+        if is_closed and record.run_id and record.is_open:
+            state = DONE if is_done else ABORTED
+            lock.save_record(replace(record, state=state, ended=utc_now(), safe=True, said="", pending_steps=()))
+        if left.steps:
+            command = f"ovnswap abort{' --rollback' * is_rolled_back}{procedure_option(find_author(self._record))}"
+            todo = "do them manually; the run is now closed" if is_closed else f"to run them: {command}"
+            raise StepsNotRun(f"these cleanup steps were not done: {left.describe()}", why=self._obstacle, todo=todo)
+        return is_closed
+
+    def _run_commands(self, record: RunRecord, pending: PendingSteps) -> PendingSteps:
+        """Run every cleanup command, even after a failure. Return those that failed or are missing."""
+        commands = _list_cleanup_commands(self._plan) if self._plan else ()
+        if self._plan is None or not commands:
+            return pending
+        plan = replace(self._plan, steps=commands)
+        old_name = record.spare if record.back else record.node
+        left = list(pending.match(plan, self._locked.executor.view(), old_name)[1])
+        if record.is_open:
+            self._locked.lock.save_record(replace(record, state=STOPPED, is_cleaned_up=True))
+        for step, problem in self._locked.run_cleanup(plan):
+            left.append(step)
+            self._obstacle = problem
+        return PendingSteps(tuple(left))
+
+
+def warn_before_rollback(
+    executor: KubernetesExecutor, record: RunRecord, procedure: str | None, notify: Callable[[str], None]
+) -> None:
+    """Warn if a cleanup command would reach another cluster. The rollback plan that is confirmed does not list them."""
+    if procedure is None or not is_python_procedure(procedure) or not find_author(record):
+        return
+    try:
+        plan = _call_procedure(procedure, record, executor.view())
+    except OvnswapError:
+        return  # The cleanup calls the procedure again, and then warns or reports the error.
+    warn_about_other_cluster(executor, _list_cleanup_commands(plan), notify)
+
+
+def _list_cleanup_commands(plan: Plan) -> tuple[RunCommand, ...]:
+    return tuple(step for step in list_commands(plan) if step.cleanup)
+
+
+def _call_procedure(procedure: str, record: RunRecord, view: ClusterView) -> Plan:
+    """Return the procedure's plan for the original change. Its preflight checks do not apply to a cleanup."""
+    verb, nodes = record.verb, [(record.node, record.node_address)]
+    if verb == PlanVerb.REPLACE:
+        nodes.append((record.spare, record.spare_address))
+    if record.back:
+        verb, nodes = _OPPOSITE_VERBS.get(verb, verb), nodes[::-1]
+    # The names can end up in a command, so accept only a node's name or an address from the record.
+    names = [name if view.node(name) else lookup.find_old_node(view, address or name).name for name, address in nodes]
+    options = PlanOptions(record.accept_stall, advised=False)
+    function = PythonProcedure.from_argument(procedure)
+    return function.call(function.resolve_verb(verb), replace(view, has_final_steps=True), tuple(names), options)

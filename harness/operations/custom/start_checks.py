@@ -1,0 +1,137 @@
+"""Decide whether a user's plan may start, based on the forecast and a fault-free simulation of its own steps.
+
+A user's plan comes from a Python procedure, or is a saved plan whose steps differ from those that ovnswap would plan
+now. These checks are not part of ``build_plan``, because a rehearsal must be able to run an unsafe plan.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from harness.cluster import ClusterView
+from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.procedure_names import ProcedureName
+from harness.operations.custom.plan_simulation import CannotSimulate, simulate_plan
+from harness.procedures.plan import Plan, is_python_procedure
+from harness.procedures.planning.python_preflight import add_preflight_checks
+from harness.procedures.planning.step_checks import FILES_KEPT, SIMULATION, STALL, STEP_ADDRESS
+from harness.procedures.planning.validation import QUORUM_FORECAST, check_quorum_forecast
+from harness.procedures.request import FileInspector, PlanRequest, build_plan, build_reference_plan
+from harness.runner import Pace
+from harness.runner.runner import MEMBERSHIP_VERBS
+
+_OUTAGE = "without quorum, a database accepts no writes"
+
+
+def add_start_checks(
+    request: PlanRequest,
+    plan: Plan,
+    view: ClusterView,
+    inspect_files: FileInspector,
+    *,
+    pace: Pace = Pace(),  # noqa: B008
+    has_started: bool = False,
+) -> Plan:
+    """Return ``plan`` with the checks of its own steps. Return it unchanged if it is not a user's plan.
+
+    Args:
+        pace: The pause between the steps of the run.
+        has_started: Whether the plan continues or rolls back an earlier run. It is then not simulated, and problems are
+            only warnings, because an incomplete change must not be left in place.
+    """
+    if not is_python_procedure(plan.procedure):
+        if request.saved is None or plan.digest == build_plan(replace(request, saved=None), view, inspect_files).digest:
+            return plan
+        if plan.verb not in MEMBERSHIP_VERBS:
+            warning = _warn_not_simulated(f"the simulation cannot reproduce the damage that {plan.verb} starts from")
+            return replace(plan, checks=(*plan.checks, warning))
+        if plan.procedure == ProcedureName.GUARDED:
+            plan = _recheck_saved_steps(plan, build_reference_plan(request, view, inspect_files), view)
+    if plan.refusals:
+        return plan
+    # build_plan only warns about old files, and the simulation cannot detect them because its new node has none.
+    checks = [replace(check, verdict=REFUSED) if check.id == FILES_KEPT else check for check in plan.checks]
+    checks += [*_check_addresses(plan, view), *_check_forecast(request, plan, view)]
+    if request.accept_stall:  # The simulation and the runner read the acceptance from the plan.
+        checks.append(Check(STALL, WARN, "--accept-stall allows this plan to lose quorum temporarily", _OUTAGE))
+    if has_started:
+        return replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
+    if not all(_is_decided_by_simulation(request, check) for check in checks if check.verdict == REFUSED):
+        return replace(plan, checks=tuple(checks))
+    allowed = replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
+    simulation = _check_simulation(request, allowed, view, pace)
+    was_simulated = (simulation.id, simulation.verdict) != (SIMULATION, WARN)
+    return replace(plan, checks=(*(allowed.checks if was_simulated else checks), simulation))
+
+
+def _recheck_saved_steps(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
+    """Replace the checks of a saved guarded plan, which were computed for the steps of ``reference``.
+
+    The forecast is left to :func:`_check_forecast`.
+    """
+    checks = add_preflight_checks(replace(plan, checks=()), reference, view).checks
+    return replace(plan, checks=tuple(c for c in checks if c.id != QUORUM_FORECAST or c in reference.checks))
+
+
+def _is_decided_by_simulation(request: PlanRequest, refusal: Check) -> bool:
+    """Return whether a successful simulation overrides ``refusal``.
+
+    With ``--accept-stall``, a step may end without quorum if the simulation shows that quorum returns.
+    """
+    return request.accept_stall and refusal.id == QUORUM_FORECAST
+
+
+def _downgrade_to_warning(check: Check) -> Check:
+    return replace(check, verdict=WARN, todo="") if check.verdict == REFUSED else check
+
+
+def _check_addresses(plan: Plan, view: ClusterView) -> Iterator[Check]:
+    """Refuse a step whose address is not that of its node.
+
+    Such a step acts on the node, but its forecast and its precondition use the address.
+    """
+    for number, step in enumerate(plan.steps, 1):
+        node, address = view.node(getattr(step, "node", "")), getattr(step, "address", "")
+        if node is not None and hasattr(step, "address") and address != node.address:
+            seen = f"step {number} ({step.title}) has the address {address!r}, but {node.name} has {node.address}"
+            yield Check(STEP_ADDRESS, REFUSED, seen, "the step would check one host and change another", "fix the step")
+
+
+def _check_forecast(request: PlanRequest, plan: Plan, view: ClusterView) -> Iterator[Check]:
+    rows = plan.forecast(view)
+    for refusal in check_quorum_forecast(rows, accept_stall=request.accept_stall):
+        is_temporary = not check_quorum_forecast(rows, accept_stall=True)
+        yield replace(refusal, todo=refusal.todo or _suggest_fix(request, is_temporary=is_temporary))
+    if all(margin >= 0 for row in rows for margin in (*row.during.values(), *row.after.values())):
+        yield Check(QUORUM_FORECAST, OK, "nb and sb are forecast to keep quorum at every step")
+
+
+def _check_simulation(request: PlanRequest, plan: Plan, view: ClusterView, pace: Pace) -> Check:
+    try:
+        result = simulate_plan(plan, view, pace)
+    except CannotSimulate as error:
+        return _warn_not_simulated(str(error))
+    if result.failure:
+        why = result.quorum_loss or "no fault was injected, so a real run would probably fail too"
+        return Check(SIMULATION, REFUSED, f"the simulation failed {result.failure}", why, _suggest_fix(request))
+    if not result.quorum_loss:
+        return Check(SIMULATION, OK, "a simulation without faults completed and kept quorum")
+    seen = f"in the simulation, {result.quorum_loss}"
+    if request.accept_stall:
+        return Check(STALL, WARN, seen, _OUTAGE)
+    return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
+
+
+def _warn_not_simulated(reason: str) -> Check:
+    return Check(SIMULATION, WARN, "the steps were not simulated", reason, "review them, or use the guarded procedure")
+
+
+def _suggest_fix(request: PlanRequest, *, is_temporary: bool = False) -> str:
+    """Return advice for an unsafe plan. ``is_temporary`` means that ``--accept-stall`` would allow the problem."""
+    is_saved = request.function is None
+    subject = "PLAN.json" if is_saved else request.quoted_arguments
+    advice = f"fix the steps; to see the event log: ovnswap rehearse {subject} --no-faults"
+    if not is_temporary:
+        return advice
+    return f"{advice}; to accept the outage, {'create the plan again with' if is_saved else 'add'} --accept-stall"

@@ -1,0 +1,165 @@
+"""The fixes that follow directly from the cluster's state, which :mod:`.search` tries before any candidate plan."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from harness.cluster import DATABASES, health
+from harness.cluster.preflight import Check
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.procedures.advice import remaining_change
+from harness.procedures.advice.candidates import (
+    OPTION_VARIANTS,
+    CandidatePlans,
+    find_affected_nodes,
+)
+from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures.advice.returning_members import ask_for_files, find_doubtful_hosts
+from harness.procedures.diagnosis import node_lists
+from harness.procedures.plan import Plan
+from harness.procedures.request import PlanRequest
+from harness.util.quoting import word
+from harness.util.tagged_text import find_tag
+
+RECONCILE_ADVICE = "update NODE_IPS, the node labels and the replica count to match the Raft members"
+
+
+class DirectFixes:
+    """The direct fixes for one cluster view. If a run is unfinished, they do not revert its changes."""
+
+    def __init__(self, plans: CandidatePlans, *, has_unfinished_run: bool) -> None:
+        self._plans, self._view, self._read_files = plans, plans.view, plans.read_files
+        self._has_unfinished_run = has_unfinished_run
+
+    def add_needed_options(self, comparison: FileComparison) -> FileComparison:
+        """Return ``comparison`` with the options without which its repair is refused, whatever the files contain."""
+        repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, comparison.node)
+        if comparison.arguments != repair.quoted_arguments:
+            return comparison
+        for request in (repair, replace(repair, accept_stall=True)):
+            plan = self._plans.build(request)
+            if isinstance(plan, Plan) and all(find_tag(check.todo, FileComparison) for check in plan.refusals):
+                return replace(comparison, arguments=request.quoted_arguments)
+        return comparison
+
+    def advise_on_last_copy(self, check: Check) -> Remedy:
+        """Correct the advice of a LAST-COPY finding if unreachable members may have a better copy.
+
+        The ``recover`` command that the finding suggests would then be refused, so replace it with the advice of that
+        refusal. Keep the rest of the finding's advice, because it explains how to keep the running cluster's data.
+        """
+        advice = find_tag(check.todo, CopyRecovery)
+        if advice is None or not check.hosts:
+            return Remedy.from_check(check)
+        for node in find_affected_nodes(self._view, check):
+            plan = self._plans.build(PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, node.name))
+            if isinstance(plan, Plan) and plan.refusals and plan.refusals[0].id == "AWAY":
+                return Remedy(advice.before + plan.refusals[0].todo + advice.after, check.commands)
+        return Remedy.from_check(check)
+
+    def finish_paused_change(self) -> Remedy | None:
+        """Return the fix for a rollout that an ovnswap run paused without leaving a run record, or None."""
+        if self._has_unfinished_run or not node_lists.is_rollout_controlled(self._view):
+            return None
+        remaining = remaining_change.find_remaining_change(self._view, self._plans.is_allowed)
+        if remaining is None:
+            return None
+        return Remedy(
+            "the rollout was paused by an ovnswap run. Check whether that run is still active. If not, finish "
+            f"the change: ovnswap plan {remaining.quoted_arguments}"
+        )
+
+    def reconcile_configuration(self, check: Check) -> Remedy | None:
+        """Return the fix that makes NODE_IPS, the labels and the replicas match Raft, or None if that does not help."""
+        nodes = find_affected_nodes(self._view, check)
+        if check.hosts and nodes and not any(node.ready for node in nodes):
+            return None  # No configuration change can start the pods of nodes that are down.
+        commands = node_lists.reconcile_commands(self._view, check.hosts, begun=self._has_unfinished_run)
+        if not commands:
+            return None
+        if remedy := self._compare_files_before_unlabeling():
+            return remedy
+        if any("NODE_IPS" in line for line in commands):
+            # This plan checks the member before each restart, so it is safe even if the member has lost its files.
+            for name in node_lists.members_at_risk_of_duplication(self._view):
+                if self._plans.is_allowed(addition := PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name)):
+                    return Remedy(f"add the node again: ovnswap plan {addition.quoted_arguments}")
+        reconciliation = self.advise_reconciliation(check.hosts, begun=self._has_unfinished_run)
+        if reconciliation is None or reconciliation.asks_for_files:
+            return reconciliation
+        advice = f"{reconciliation.text}{self._suggest_completion(check)}{self._warn_about_former_member()}"
+        members = health.all_member_hosts(self._view).intersection(check.hosts)
+        starts_pod = any(health.is_down(self._view, host) for host in members)
+        return Remedy(advice, reconciliation.commands, starts_pod=starts_pod)
+
+    def advise_reconciliation(self, hosts: tuple[str, ...], *, begun: bool) -> Remedy | None:
+        """Return the commands that reconcile ``hosts`` even if every unread file is lost, or ask for those files."""
+        view = self._view
+        doubtful = find_doubtful_hosts(view, self._read_files)
+        commands, stall = node_lists.advise_reconciliation(view, hosts, begun=begun, lost=doubtful.lost)
+        if not commands:
+            return None
+        if doubtful.unread:
+            possibly_lost = doubtful.lost | doubtful.unread
+            commands, worst_stall = node_lists.advise_reconciliation(view, hosts, begun=begun, lost=possibly_lost)
+            if not commands or worst_stall not in ("", stall):
+                return ask_for_files(view, doubtful.unread)
+            stall = worst_stall
+        return Remedy(RECONCILE_ADVICE + stall, commands)
+
+    def _compare_files_before_unlabeling(self) -> Remedy | None:
+        """Return the fix that reads the files of a former member before it loses its label, or None if there is none.
+
+        The members may have bootstrapped on empty disks. Without the label, nothing would point to the only copy.
+        """
+        for name in node_lists.find_labeled_former_members(self._view):
+            files = self._read_files(name)
+            if self._has_unfinished_run or (files is not None and all(map(files.is_known, DATABASES))):
+                continue
+            for stall, reconcile in OPTION_VARIANTS:
+                request = PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name, accept_stall=stall, mend=reconcile)
+                if self._plans.is_allowed(request):
+                    before = f"add {name} again, because it may have rows that the members lack: "
+                    after = "; or, if you removed it on purpose, remove its label and check the status again"
+                    return Remedy(FileComparison(name, request.quoted_arguments, before, after).format())
+        return None
+
+    def _suggest_completion(self, check: Check) -> str:
+        """Suggest the plan that completes the change, in case the operator edited the configuration on purpose."""
+        nodes = find_affected_nodes(self._view, check) if len(check.hosts) == 1 else []
+        for name, is_member in ((node.name, node.address in health.all_member_hosts(self._view)) for node in nodes):
+            request = PlanRequest(ProcedureName.GUARDED, "remove" if is_member else "add", name)
+            if self._plans.is_allowed(request) or self._plans.is_allowed(
+                request := replace(request, accept_stall=True)
+            ):
+                return (
+                    f"; or, if you meant to {'remove' if is_member else 'add'} {name}: "
+                    f"ovnswap plan {request.quoted_arguments}"
+                )
+        return ""
+
+    def _warn_about_former_member(self) -> str:
+        """Return a sentence about a former member whose directory is unread and that only the clients list, or "".
+
+        Once the clients are updated, no finding points to that node, although it may have the only copy.
+        """
+        for name in node_lists.find_unlabeled_former_members(self._view):
+            files = self._read_files(name)
+            if not self._has_unfinished_run and (files is None or files.names is None):
+                return (
+                    f". If nb lacks your subnets or pods, {name} may have the only copy. In that case, run this "
+                    f"instead of the commands below: ovnswap apply recover --copy {word(name)}"
+                )
+        return ""
+
+    def unblock_rollout(self, check: Check) -> Remedy | None:
+        """Return the fix that replaces the pod of ``check`` if a stalled rollout keeps it outdated, or else None."""
+        stalled = [] if self._has_unfinished_run else node_lists.find_stalled_pods(self._view)
+        pod = next((pod for pod in stalled if pod.address in check.hosts), None)
+        if pod is None:
+            return None
+        todo = (
+            f"replace the pod on {pod.node}, which cannot start with its outdated NODE_IPS, by briefly raising "
+            "maxUnavailable (the rollout is stalled while a node is down)"
+        )
+        return Remedy(todo, node_lists.unblock_rollout_commands(self._view, stalled))

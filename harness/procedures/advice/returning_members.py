@@ -1,0 +1,74 @@
+"""Protect quorum from a member that is about to be started with database files that were not read.
+
+A pod without its files can become Ready although its servers are not members. Kubernetes counts that pod as available,
+and lets a rollout restart the next member. Advice must therefore be safe even if every unread file is lost.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, health
+from harness.cluster.database_copy import FileInspector
+from harness.procedures.advice.remedy import Remedy
+from harness.procedures.advice_tags import request_output
+from harness.procedures.diagnosis.advice_forecast import pending_rollout_needs
+from harness.procedures.recover_errors import format_file_collection, format_node_script
+from harness.procedures.steps import PauseRollout
+from harness.util.phrases import join_names
+
+
+@dataclass(frozen=True, slots=True)
+class DoubtfulHosts:
+    """The members that are not running although their node is Ready, and that may not return with their data."""
+
+    lost: frozenset[str]
+    """The hosts on which a file is known to be absent or damaged, or to belong to another server."""
+    unread: frozenset[str]
+
+
+def find_doubtful_hosts(view: ClusterView, read_files: FileInspector) -> DoubtfulHosts:
+    lost, unread = set(), set()
+    for host in health.all_member_hosts(view):
+        node = view.node_at(host)
+        if node is None or not node.ready or not health.is_down(view, host):
+            continue
+        files = read_files(node.name)
+        known = [database for database in DATABASES if files is not None and files.is_known(database)]
+        if files is not None and not all(_has_member_copy(view, files, database) for database in known):
+            lost.add(host)
+        elif len(known) < len(DATABASES):
+            unread.add(host)
+    return DoubtfulHosts(lost=frozenset(lost), unread=frozenset(unread))
+
+
+def _has_member_copy(view: ClusterView, files: NodeFiles, database: Database) -> bool:
+    member_ids = {entry.sid4 for entry in health.members(view, database)}
+    return any(copy.name == database.file and copy.server_id in member_ids for copy in files.copies)
+
+
+def ask_for_files(view: ClusterView, hosts: frozenset[str]) -> Remedy:
+    """Return the request to read the files on ``hosts``."""
+    nodes = [view.name_at(host) for host in sorted(hosts)]
+    reason = f"a rollout would cost quorum if the database files on {join_names(nodes)} are lost"
+    if view.from_input:
+        return Remedy(request_output(f", because {reason}"), (format_node_script(view, nodes),), asks_for_files=True)
+    todo = (
+        f"read the files first, because {reason}. These commands do not change the cluster. They use kubectl's "
+        "current context, and overwrite cluster.txt"
+    )
+    return Remedy(todo, format_file_collection(view, nodes), asks_for_files=True)
+
+
+def pause_before_start(view: ClusterView, start: Remedy) -> Remedy:
+    """Return the fix ``start``, which powers on nodes, preceded by a pause if a stalled rollout depends on them.
+
+    The files of a node that is down cannot be read. Once it runs, ``status`` checks it and advises the resume.
+    """
+    down = frozenset(node.address for node in view.nodes if not node.ready)
+    if not pending_rollout_needs(view, down):
+        return start
+    # The command is part of the text, because it does not apply to the alternative for a permanently lost node.
+    [pause] = PauseRollout(CENTRAL).commands(view)
+    reason = "the stalled rollout would continue and cost quorum if a returning member has lost its files"
+    return start.with_prefix(f"run {pause} ({reason}), and then ", start.kind)

@@ -1,0 +1,89 @@
+"""Explain a membership change to the operator: the order of its steps, and what to do besides them."""
+
+from __future__ import annotations
+
+from harness.cluster import DATABASES, ClusterView, Node, placement
+from harness.cluster.health import margin
+from harness.cluster.unqueried import find_unqueried_voters
+from harness.procedures.planning import lookup
+from harness.procedures.planning._order.node_sets import contains, size
+from harness.procedures.planning.change.nodes import Change, is_alive
+from harness.procedures.planning.order_search import CommandKind
+from harness.procedures.planning.order_steps import ChosenOrder
+from harness.util.phrases import count_noun
+
+_ADDITION = (
+    "start the new node's pod, wait until it is a caught-up voter in both databases, then restart the other pods one "
+    "at a time"
+)
+
+
+def explain_order(view: ClusterView, change: Change, best: ChosenOrder) -> str:
+    """Explain the position of the kicks in the plan."""
+    old, adds_node = change.old, change.new is not None
+    if old is None:
+        return _ADDITION
+    if not lookup.is_member(view, old):
+        remaining_work = _ADDITION if adds_node else "run the remaining cleanup steps"
+        return f"{old.name} is already removed from Raft: {remaining_work}"
+    if not is_alive(view, old):
+        reason = f"{old.name} is down in at least one database"
+        if all(old.address in find_unqueried_voters(view, database) for database in DATABASES):
+            reason = f"{old.name} cannot be queried (it still votes, but the plan does not rely on that)"
+        if adds_node:
+            return f"remove first, because {reason} and adding a member first would only raise the quorum"
+        return f"kick first, because {reason} and its pod would block the rollout"
+    return _explain_order_for_live_member(old, best, adds_node=adds_node)
+
+
+def _explain_order_for_live_member(old: Node, best: ChosenOrder, *, adds_node: bool) -> str:
+    remaining = max(size(best.change.target_members), 1)  # Removing the only member is refused.
+    tolerance_with_old = margin(remaining + 1, remaining + 1)
+    tolerance_without_old = margin(remaining, remaining)
+    does_old_node_help = tolerance_without_old < tolerance_with_old
+    tolerated = f"{remaining + 1} servers tolerate {count_noun(tolerance_with_old, 'failure')}"
+    rolled_after_kick = _list_nodes_rolled_after_kick(best)
+
+    if any(contains(best.change.target_members, node) for node in rolled_after_kick):
+        summary = f"add first, and kick {old.name} before the other pods restart" if adds_node else "kick first"
+        if does_old_node_help:
+            return f"{summary}. This is the safest order from the cluster's current state"
+        return f"{summary}. Keeping the old member would only add restarts, because {tolerated} and so do {remaining}"
+
+    first = "add" if adds_node else "update the addresses"
+    when = "the other pods have restarted" if rolled_after_kick else f"the pod on {old.name} is deleted"
+    explanation = f"{first} first, and kick after {when}. This keeps all voters during the restarts"
+    if does_old_node_help:
+        explanation += f" ({tolerated}, but {remaining} would tolerate {tolerance_without_old})"
+    return explanation
+
+
+def _list_nodes_rolled_after_kick(best: ChosenOrder) -> list[int]:
+    """Return the nodes of the model whose pod is replaced after the last kick."""
+    nodes: list[int] = []
+    for step in best.order.steps:
+        if step.command.verb is CommandKind.KICK_SB:
+            nodes.clear()
+        elif step.command.verb is CommandKind.ROLL:
+            nodes.append(step.command.what)
+    return nodes
+
+
+def build_node_notes(view: ClusterView, change: Change) -> list[str]:
+    """Return the notes for the operator about the old and the new node."""
+    old, new, notes = change.old, change.new, []
+    if old is not None and not lookup.has_node_object(view, old):
+        notes.append(f"no Node has the address {old.address}. Clear that machine's database files before it reconnects")
+    if new is not None:
+        notes.append(f"stop any automation that kicks unknown servers; it would remove {new.name}")
+    return notes
+
+
+def warn_about_small_cluster(view: ClusterView, *, members: int) -> tuple[str, ...]:
+    if members >= 3:
+        return ()
+    remaining = "the remaining member" if members == 1 else f"the {members} remaining members"
+    note = f"{remaining} cannot tolerate a failure. Add a node soon"
+    if not placement.is_reserved(view.label[0]):  # A replacement would have to move the label.
+        note += ", or keep 3 voters throughout by replacing this one instead: ovnswap plan replace NODE --with SPARE"
+    return (note,)

@@ -1,0 +1,115 @@
+"""Hand ovn-northd's lock to an instance that can reach the leaders, while pods have different NODE_IPS."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import Enum, auto
+
+from harness.cluster import DATABASES, ClusterView, Database, Pod, health, nb_leader, northd_lock
+from harness.cluster.addresses import host_of
+from harness.errors import Inconclusive
+from harness.executor import Executor, Reply, control_northd
+from harness.procedures.steps._polling import poll_for
+
+_HANDOVER_TIMEOUT = 45.0
+"""The time for an instance to reconnect and take the lock, in seconds on the executor's clock.
+
+An instance that has backed off tries one address every 8 s, so it needs up to 40 s with five members.
+"""
+
+
+class Handover(Enum):
+    """The result of one attempt to hand over the lock."""
+
+    DONE = auto()
+    """A suitable instance is active and connected to both leaders."""
+    PENDING = auto()
+    """A suitable instance exists, but it is still reconnecting or does not have the lock yet."""
+    IMPOSSIBLE = auto()
+    """No suitable instance exists or responds."""
+
+
+def _send(executor: Executor, pod: Pod, *commands: str) -> Reply:
+    try:
+        return control_northd(executor, pod.node or "", *commands)
+    except Inconclusive as error:  # The commands are safe to repeat.
+        return Reply(1, error.seen)
+
+
+def _is_active(executor: Executor, pod: Pod) -> bool:
+    return northd_lock.ACTIVE_STATUS in _send(executor, pod, "status").text
+
+
+def _try_handover(executor: Executor, view: ClusterView, hosts: Collection[str], stopping: Collection[str]) -> Handover:
+    """Make one attempt to give the lock to a connected instance that lists ``hosts`` and is not on ``stopping``."""
+    listing, others = northd_lock.partition_pods(view, hosts)
+    states = {pod.name: _send(executor, pod, *northd_lock.QUERY) for pod in listing if pod.node not in stopping}
+    responding = {name: reply.text for name, reply in states.items() if northd_lock.is_running(reply.text)}
+    if not responding:
+        return Handover.IMPOSSIBLE
+    connected = {name: text for name, text in responding.items() if northd_lock.NOT_CONNECTED not in text}
+    if not connected:
+        return Handover.PENDING  # The lock stays where it is, because its holder may still be working.
+    if any(northd_lock.ACTIVE_STATUS in text for text in connected.values()):
+        return Handover.DONE
+    pods = [*listing, *others]
+    unsuitable = [pod for pod in pods if pod.name not in connected]
+    # The active instance goes last, because every instance that gets the lock recomputes sb.
+    for pod in sorted(unsuitable, key=lambda pod: _is_active(executor, pod)):
+        if not _send(executor, pod, *northd_lock.REQUEUE).ok:
+            _send(executor, pod, "resume")  # The connection may have failed between the two commands.
+    has_moved = any(_is_active(executor, pod) for pod in pods if pod.name in connected)
+    return Handover.DONE if has_moved else Handover.PENDING
+
+
+def follow_leaders(executor: Executor, view: ClusterView, stopping: Collection[str] = ()) -> Handover:
+    """Make one attempt to give the lock to an instance that reaches the current leaders and is not on ``stopping``."""
+    if not northd_lock.has_incomplete_pods(view):
+        return Handover.DONE
+    hosts = [host_of(pair[1].address) for pair in map(view.leader, DATABASES) if pair is not None]
+    if len(hosts) < len(DATABASES):
+        return Handover.PENDING
+    return _try_handover(executor, view, hosts, stopping)
+
+
+def hand_over_before_stop(executor: Executor, nodes: Collection[str]) -> bool:
+    """Give the lock to an instance that keeps working if the pods on ``nodes`` stop. Return whether one has it.
+
+    The next instance in the queue may lack a leader in its NODE_IPS, or may still be backing off.
+    """
+    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
+        result = follow_leaders(executor, executor.view(), nodes)
+        if result is not Handover.PENDING:
+            break
+    return result is Handover.DONE
+
+
+def hand_over_northd_lock(executor: Executor) -> bool:
+    """Give the lock to an instance that lists every member, so that any member may lead nb. Return whether one has it.
+
+    A failure is not an error, because the handover only shortens a stall.
+    """
+    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
+        view = executor.view()
+        result = _try_handover(executor, view, health.live_hosts(view, Database.NB), ())
+        if result is not Handover.PENDING:
+            break
+    return result is Handover.DONE
+
+
+def can_postpone_nb_transfer(executor: Executor, view: ClusterView) -> bool:
+    """Return whether a transfer of nb would do more harm than an unlisted leader that the active ovn-northd reaches.
+
+    OVSDB could choose a member that is down, and nb would then have to wait for an election timeout. If no pod lists
+    every member, it could also choose one that only the instances that are backing off can reach.
+    """
+    is_member_down = not health.live_hosts(view, Database.NB).issuperset(health.member_hosts(view, Database.NB))
+    complete, _ = northd_lock.partition_pods(view)
+    if complete and not is_member_down:
+        return False
+    leader = nb_leader.leader_host(view)
+    if leader not in view.node_ips:
+        return False
+    if any(leader not in nb_leader.node_ips_of(pod) for pod in nb_leader.starting_pods(view)):
+        return False
+    return follow_leaders(executor, view) is Handover.DONE
