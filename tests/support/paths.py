@@ -9,7 +9,7 @@ DATA_DIR = ROOT / "tests" / "data"
 
 CONTROLLERS_DIR = DATA_DIR / "controllers"
 RECORDINGS_DIR = DATA_DIR / "recordings"
-RELEASED_DIR = DATA_DIR / "released"
+RELEASE_RECORDS_DIR = DATA_DIR / "released"
 RUNBOOKS_DIR = DATA_DIR / "runbooks"
 SCRIPTS_DIR = DATA_DIR / "scripts"
 TRANSCRIPTS_DIR = DATA_DIR / "transcripts"

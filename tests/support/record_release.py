@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import ast
 import gzip
+import io
 import json
 import os
 import re
 import subprocess
 import sys
+import tarfile
 import tempfile
 from pathlib import Path
 
-from tests.support.paths import RELEASED_DIR, ROOT
-from tests.support.releases import PLAN_ARGUMENTS, SAVED
+from tests.support.paths import RELEASE_RECORDS_DIR, ROOT
+from tests.support.released_files import read_additions
+from tests.support.releases import PLAN_ARGUMENTS, RELEASES, SAVED
 
 PACKAGES = ("harness", "fake_raft", "fake_kube")
 SAVE_PLANS = """
@@ -101,25 +104,44 @@ def list_names(path: Path) -> list[str]:
     return sorted(name for name in names if not name.startswith("_"))
 
 
-def record_names(code: Path, target: Path) -> None:
-    """Write the importable names of the public modules in the checkout ``code``, and the options of its commands."""
-    lines = []
+def list_modules(code: Path) -> dict[str, list[str]]:
+    """Return the importable names of each public module in the checkout ``code``."""
+    modules = {}
     for path in sorted(path for package in PACKAGES for path in (code / package).rglob("*.py")):
         parts = [part for part in path.relative_to(code).with_suffix("").parts if part != "__init__"]
         if (path.parent / "__init__.py").exists() and not any(part.startswith("_") for part in parts):
-            lines.append(f"{'.'.join(parts)}: {' '.join(list_names(path))}".strip() + "\n")
-    (target / "modules.txt").write_text("".join(lines), encoding="utf-8")
-    listed = subprocess.run([sys.executable, "-c", LIST_OPTIONS], cwd=code, capture_output=True, check=True).stdout
-    options = (f"{command}: {' '.join(names)}\n" for command, names in json.loads(listed).items())
-    (target / "options.txt").write_text("".join(options), encoding="utf-8")
+            modules[".".join(parts)] = list_names(path)
+    return modules
 
 
-def record(commit: str, scratch: Path) -> None:
-    target = RELEASED_DIR / commit
-    target.mkdir()
+def list_options(code: Path) -> dict[str, list[str]]:
+    """Return the options of each command in the checkout ``code``."""
+    return json.loads(subprocess.check_output([sys.executable, "-c", LIST_OPTIONS], cwd=code))
+
+
+def append_additions(table: str, commit: str, released: dict[str, list[str]]) -> None:
+    """Append the modules, commands and names in ``released`` that the file ``table`` does not have yet."""
+    known = read_additions(table, RELEASES)
+    with (RELEASE_RECORDS_DIR / table).open("a", encoding="utf-8") as file:
+        for owner, names in released.items():
+            added = [name for name in names if name not in known.get(owner, ())]
+            if added or owner not in known:
+                file.write(" ".join([f"{commit} {owner}".strip() + ":", *added]) + "\n")
+
+
+def pack(directory: Path, archive: Path) -> None:
+    """Create ``archive`` from the files below ``directory``, without their times and owners."""
+    with tarfile.open(archive, "x:xz") as output:
+        for path in sorted(path for path in directory.rglob("*") if path.is_file()):
+            member = tarfile.TarInfo(path.relative_to(directory).as_posix())
+            member.size = path.stat().st_size
+            output.addfile(member, io.BytesIO(path.read_bytes()))
+
+
+def record(commit: str, scratch: Path, target: Path) -> None:
+    """Record the release ``commit``. Its code is unpacked in ``scratch``, and writes its files to ``target``."""
     subprocess.run(["tar", "-x", "-C", scratch], input=git("archive", commit), check=True)
     (target / "imports.txt").write_text("".join(find_imports(scratch)), encoding="utf-8")
-    record_names(scratch, target)
 
     paths = [path for path in ("conftest.py", "scenarios", "ci/sampling.py") if (scratch / path).exists()]
     (target / "scenarios.tar.gz").write_bytes(gzip.compress(git("archive", commit, *paths), mtime=0))
@@ -133,7 +155,11 @@ def record(commit: str, scratch: Path) -> None:
     journal = target / "journal.jsonl"
     journal.write_text(journal.read_text(encoding="utf-8").replace(f"{target}/", ""), encoding="utf-8")
 
+    pack(target, RELEASE_RECORDS_DIR / f"{commit}.tar.xz")
+    append_additions("modules.txt", commit, list_modules(scratch))
+    append_additions("options.txt", commit, list_options(scratch))
+
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as directory:
-        record(sys.argv[1], Path(directory))
+    with tempfile.TemporaryDirectory() as code, tempfile.TemporaryDirectory() as files:
+        record(sys.argv[1], Path(code), Path(files).resolve())

@@ -1,10 +1,6 @@
-"""The releases, and the fixtures that ``tests/support/record_release.py`` has recorded from each one."""
+"""The releases, and the plans that ``tests/support/record_release.py`` records from each one."""
 
 from __future__ import annotations
-
-import tarfile
-
-from tests.support.paths import RELEASED_DIR
 
 OLD_NODE = "kube-ovn-control-plane2"
 THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
@@ -41,14 +37,9 @@ PLANS = {
     "c5d3f6db": {},
     "27174e87": {},
     "cf195cf1": {},
+    "9e01bee8": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
 PLAN_ARGUMENTS = {name: arguments for plans in PLANS.values() for name, arguments in plans.items()}
 SAVED = [(commit, name) for at, commit in enumerate(RELEASES) for first in RELEASES[: at + 1] for name in PLANS[first]]
-
-
-def read_scenarios(commit: str) -> dict[str, bytes]:
-    """Return the release's scenarios and their supporting files, by path."""
-    with tarfile.open(RELEASED_DIR / commit / "scenarios.tar.gz") as archive:
-        return {member.name: file.read() for member in archive if (file := archive.extractfile(member))}

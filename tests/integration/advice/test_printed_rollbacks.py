@@ -23,7 +23,8 @@ from harness.report.plan_script import render_script
 from harness.report.rehearsal_parts.change import build_rollback_section
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
-from tests.support.paths import RELEASED_DIR, ROOT
+from tests.support.paths import ROOT
+from tests.support.released_files import RELEASED_DIR
 from tests.support.safety_rules.routes import follow_runbook, run_runbook, run_script
 from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps

@@ -16,7 +16,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.step_lookup import hit
 from tests.support.truth.conditions import CONDITIONS
 from tests.support.truth.console import run_command

@@ -15,7 +15,7 @@ from harness.procedures.plan import load
 from harness.procedures.steps import RestartOutdated
 from harness.runner import run
 from harness.tape import Tape
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES

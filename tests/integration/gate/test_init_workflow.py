@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.paths import RELEASED_DIR
 from tests.support.pull_requests import SHARDS, create_repository
+from tests.support.released_files import RELEASED_DIR
 
 pytestmark = pytest.mark.needs_system
 

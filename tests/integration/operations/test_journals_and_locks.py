@@ -19,7 +19,7 @@ from tests.support.cli import OLD_NODE, error_message, ovnswap
 from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import LEASE, Operators
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE, "--yes")

@@ -14,7 +14,8 @@ from harness import executors
 from harness.errors import BadInput, ExitCode
 from tests.support.cli import OLD_NODE, PAGE, SIM, STATUS, TEXT, error_message, error_of, ovnswap, start_process
 from tests.support.messages import mentions
-from tests.support.paths import RELEASED_DIR, ROOT
+from tests.support.paths import ROOT
+from tests.support.released_files import RELEASED_DIR
 
 PODS = str(PAGE / "pods.txt")
 NB, SB = ("--status", str(PAGE / "nb.txt")), ("--status", str(PAGE / "sb.txt"))

@@ -16,7 +16,7 @@ from harness.cli.app import cli
 from harness.executors.sim import executor
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.messages import labeled
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import SPARE
 
 RELEASE = ("--kube-ovn", "v1.14.31")

@@ -14,7 +14,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan, compute_safe_points, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Runner
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 
 CONTROLLER = "kube-ovn-controller"
 

@@ -27,7 +27,7 @@ from harness.procedures.steps import (
 )
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.legacy_titles import LEGACY_HEADINGS, find_step_number, format_legacy_title
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.views import healthy
 
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"

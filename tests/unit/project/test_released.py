@@ -30,12 +30,16 @@ from harness.procedures.steps.base import identify_step
 from harness.rehearsal.case import Case
 from scenarios import support
 from tests.support.cli import OLD_NODE, SIM, ovnswap
-from tests.support.paths import RELEASED_DIR, ROOT
-from tests.support.releases import RELEASES, read_scenarios
+from tests.support.paths import RELEASE_RECORDS_DIR, ROOT
+from tests.support.released_files import RELEASED_DIR, read_additions, read_scenarios
+from tests.support.releases import RELEASES
 
-NAMES = json.loads((RELEASED_DIR / "names.json").read_text(encoding="utf-8"))
-MODULES = dict(line.split(":") for line in (RELEASED_DIR / "modules.txt").read_text(encoding="utf-8").splitlines())
-"""The public names of each released module, including a package's re-exports. Type variables are omitted."""
+NAMES = json.loads((RELEASE_RECORDS_DIR / "names.json").read_text(encoding="utf-8"))
+FIRST_RELEASES = RELEASES[: RELEASES.index("ea76eb52")]
+"""The commits of version 0.1.0, whose modules have since been reorganized."""
+MODULES = read_additions("modules.txt", FIRST_RELEASES)
+"""The public names of each of their modules, including a package's re-exports. Type variables are omitted."""
+OPTIONS = read_additions("options.txt", FIRST_RELEASES)
 LEFT_OUT = {("harness.commands.twin", "Given")}
 """An intermediate value that only the functions of one command could create and use."""
 PLANS = sorted((RELEASED_DIR / "plans").glob("*.json"))
@@ -64,15 +68,24 @@ def keys(data: Any, path: str = "") -> Iterator[str]:
             yield from keys(value, f"{path}[]")
 
 
+@pytest.mark.parametrize("table", ["modules.txt", "options.txt"])
+def test_record_has_each_name_once_and_every_release(table: str) -> None:
+    assert all(len(names) == len(set(names)) for names in read_additions(table, RELEASES).values())
+    lines = (RELEASE_RECORDS_DIR / table).read_text(encoding="utf-8").splitlines()
+    assert {line.split()[0].removesuffix(":") for line in lines} <= set(RELEASES)
+    readme = (RELEASE_RECORDS_DIR / "README.md").read_text(encoding="utf-8")
+    assert all((RELEASED_DIR / commit).is_dir() and f"`{commit}`" in readme for commit in RELEASES)
+
+
 def test_old_simulator_module_names_import_without_importing_harness_first() -> None:
     command = "import fake_raft.journal, fake_kube.hostpath"
     subprocess.run([sys.executable, "-c", command], cwd=ROOT, check=True, timeout=60)
 
 
-@pytest.mark.parametrize("path", NAMES["commands"])
+@pytest.mark.parametrize("path", OPTIONS)
 def test_command_keeps_released_options(path: str) -> None:
     options = {name for parameter in command(path).params for name in (*parameter.opts, *parameter.secondary_opts)}
-    assert set(NAMES["commands"][path]) <= options
+    assert set(OPTIONS[path]) <= options
 
 
 def test_documented_names_are_importable() -> None:
@@ -108,24 +121,20 @@ def test_all_released_modules_and_names_are_importable() -> None:
     missing = [
         (module, name)
         for module, names in MODULES.items()
-        for name in names.split()
+        for name in names
         if not hasattr(import_module(module), name)
     ]
     assert set(missing) == LEFT_OUT
 
 
-def read_table(commit: str, name: str) -> dict[str, list[str]]:
-    lines = (RELEASED_DIR / commit / name).read_text(encoding="utf-8").splitlines()
-    return {key: values.split() for key, _, values in (line.partition(":") for line in lines)}
-
-
-@pytest.mark.parametrize("commit", RELEASES[RELEASES.index("ea76eb52") :])
+@pytest.mark.parametrize("commit", RELEASES[len(FIRST_RELEASES) :])
 def test_release_keeps_its_names_and_options(commit: str) -> None:
-    """The files directly in ``tests/data/released`` cover the earlier releases."""
+    """Check the names and options that ``commit`` added. The cases of the earlier releases check the others."""
     missing = []
-    for module, names in read_table(commit, "modules.txt").items():
-        missing += [f"{module}.{name}" for name in names if not hasattr(import_module(module), name)]
-    for path, names in read_table(commit, "options.txt").items():
+    for module, names in read_additions("modules.txt", (commit,)).items():
+        imported = import_module(module)
+        missing += [f"{module}.{name}" for name in names if not hasattr(imported, name)]
+    for path, names in read_additions("options.txt", (commit,)).items():
         options = {name for parameter in command(path).params for name in (*parameter.opts, *parameter.secondary_opts)}
         missing += [f"{path} {name}" for name in names if name not in options]
     assert missing == []
@@ -193,12 +202,12 @@ def test_imports_from_released_scenarios_and_docs_work(commit: str) -> None:
 
 def test_only_released_names_have_aliases() -> None:
     """A module also needs aliases for the names of the released modules that it replaced."""
-    released = {module: set(names.split()) for module, names in MODULES.items()}
+    released = {module: set(names) for module, names in MODULES.items()}
     for module, names in MODULES.items():
         current = module
         while (entry := compat.table().get(current)) and entry.module:
             current = entry.module
-            released.setdefault(current, set()).update(names.split())
+            released.setdefault(current, set()).update(names)
     for module, entry in compat.table().items():
         if module in MODULES:
             assert {*entry.names, *entry.gone} <= released[module], module

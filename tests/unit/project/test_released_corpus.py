@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.rehearsal import corpus, single_run
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import RELEASES
 
 HIDDEN_QUORUM_LOSSES = ("node-deleted-before-its-kick-1-documented", "node-deleted-before-its-kick-2-documented")

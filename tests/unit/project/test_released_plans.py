@@ -16,7 +16,7 @@ from harness.procedures.plan import load
 from tests.support.cli import OLD_NODE, error_message, ovnswap
 from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 from tests.support.messages import mentions
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import PLAN_ARGUMENTS, RELEASES, SAVED, THIRD
 
 DOCUMENTED_EXIT_CODES = {

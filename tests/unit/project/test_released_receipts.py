@@ -9,7 +9,7 @@ import pytest
 import harness
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 
 
 @pytest.mark.parametrize("commit", ["49d622e", "10adf100"])

@@ -22,7 +22,7 @@ from harness.procedures import guarded
 from harness.report import plan_markdown, plan_script
 from tests.support.cli import OLD_NODE, SIM, error_message, ovnswap
 from tests.support.gate import SINGLE_RUN
-from tests.support.paths import RELEASED_DIR
+from tests.support.released_files import RELEASED_DIR
 
 pytestmark = pytest.mark.slow
 
