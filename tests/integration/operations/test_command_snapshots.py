@@ -20,6 +20,7 @@ import pytest
 from click.testing import Result
 
 from harness.cli.app import COMMANDS, cli
+from harness.cli.inputs import gate_input
 from harness.cluster.run_record import current_user
 from harness.operations import settings
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
@@ -60,6 +61,9 @@ VOLATILE = {
     r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\dZ| UTC)": "TIME",
     rf"{re.escape(current_user())}( on |@){re.escape(socket.gethostname())}": r"USER\1HOST",
     r"\b\d+ s ago": "N s ago",
+    # The gate reports its progress, and the probe of a real cluster writes, at intervals of real time.
+    r"(?m)^\S+: \w+: \d+ runs?, \d+ s, \d+ failed\n": "",
+    r"\d+ writes? (acknowledged in nb), \d+ (copied from nb to sb)": r"N writes \1, N \2",
 }
 
 
@@ -123,6 +127,13 @@ def test_help_matches_snapshot(name: str) -> None:
 @pytest.mark.parametrize("name", OFFLINE)
 def test_output_matches_snapshot(name: str, tmp_path: Path) -> None:
     record(name, OFFLINE[name], ovnswap(*OFFLINE[name]), tmp_path)
+
+
+def test_gate_snapshot_is_same_on_busy_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gate_input, "PROGRESS_INTERVAL", 0.0)
+    result = ovnswap(*OFFLINE["gate"])
+    assert "calm: 1 run, " in result.stderr
+    record("gate", OFFLINE["gate"], result, tmp_path)
 
 
 @pytest.mark.slow
