@@ -54,7 +54,8 @@ def page(entries: Sequence[CorpusEntry], reproduced: object = None) -> str:
         for entry in entries
         if not entry.replays
     )
-    return TEMPLATE.format(
+    # The page is two directories below the repository's root, and its template is four.
+    return TEMPLATE.replace("](../../../../", "](../../").format(
         all=len(entries),
         shown=len(replayable),
         ovsdb=on_servers,
