@@ -25,7 +25,8 @@ def measure(bug: Bug, checkout: Path, budget: int) -> float:
     """Print the first failure of ``bug``, and return its CPU seconds, or infinity if the gate found none."""
     with tempfile.TemporaryDirectory() as directory:
         command = [sys.executable, str(Path(__file__).with_name("timed_gate.py")), bug.write(Path(directory))]
-        environment = {**os.environ, "PYTHONPATH": str(checkout), "OVNSWAP_COMPILED": "0"}
+        # The sandbox waits in real time, so it would hang on the CPU clock. Without PATH, the gate does not find it.
+        environment = {**os.environ, "PYTHONPATH": str(checkout), "OVNSWAP_COMPILED": "0", "PATH": ""}
         output = subprocess.check_output(
             [*command, "--time-budget", f"{budget}s"], cwd=directory, env=environment, stderr=subprocess.DEVNULL
         )

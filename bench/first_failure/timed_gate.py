@@ -30,15 +30,15 @@ def main() -> None:
 
     create, run_cases = StageRunner.__init__, StageRunner.run_cases
 
-    def create_watched(self: StageRunner, stages: Any, settings: Any, _: Any, *rest: Any) -> None:
+    def create_watched(self: StageRunner, stages: Any, settings: Any, _: Any, *rest: Any, **options: Any) -> None:
         def watch(stage: str, runs: int, failed: int) -> None:
             if failed:
                 report(stage, runs, " ".join(map(str, self.all_runs[-1][2].case.hits)))
 
-        create(self, stages, settings, watch, *rest)
+        create(self, stages, settings, watch, *rest, **options)
 
-    def run_and_report(self: StageRunner, run: Any) -> None:
-        run_cases(self, run)
+    def run_and_report(self: StageRunner, *arguments: Any) -> None:
+        run_cases(self, *arguments)
         report("", len(self.all_runs))
 
     StageRunner.__init__, StageRunner.run_cases = create_watched, run_and_report  # type: ignore[method-assign,assignment]
