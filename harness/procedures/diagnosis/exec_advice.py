@@ -10,6 +10,7 @@ from harness.cluster.unqueried import is_unqueried_voter
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.util.phrases import join_names
+from harness.util.quoting import word
 
 ACCESS_ADVICE = (
     "check RBAC, admission policies and the kubelet. If exec works with kubectl, WebSocket is probably blocked: "
@@ -33,10 +34,14 @@ def advise_on_failed_exec(view: ClusterView, failed: Sequence[Report]) -> tuple[
         f"If the kubelet has stopped, {restart}"
     )
     if unheard := dict.fromkeys(report.node for report in failed if not is_unqueried_voter(view, report)):
-        todo = (
-            f"check whether {join_names(unheard)} {'is' if len(unheard) == 1 else 'are'} down. If so, start "
-            f"{'it' if len(unheard) == 1 else 'them'}, and check the status again in a minute. Otherwise, {todo}"
-        )
+        verb, pronoun, subject = ("is", "it", "it is") if len(unheard) == 1 else ("are", "them", "they are")
+        start = f"check whether {join_names(unheard)} {verb} down. If so, start {pronoun}"
+        if_lost = ""
+        # No input can show that the nodes are lost, so only --gone leads out of that state.
+        if not any(item.ready for item in view.nodes if item.name in unheard):
+            options = " ".join(f"--gone {word(name)}" for name in unheard)
+            if_lost = f"If {subject} permanently lost, search for another copy (ovnswap plan recover {options}). "
+        todo = f"{start}, and check the status again in a minute. {if_lost}If {subject} running, {todo}"
     return todo, commands
 
 

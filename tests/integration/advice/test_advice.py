@@ -42,6 +42,19 @@ def test_following_advice_fixes_stored_state(name: str) -> None:
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
 
 
+@pytest.mark.parametrize(
+    ("state", "kind"),
+    [
+        ("1+1@v1.16.2 off:1=300", "healthy"),
+        ("1+1@v1.16.2 lost:1=90", "no-copy"),
+        ("3+1@v1.16.2 lost:1=5 lost:2=5 lost:3=90", "no-copy"),
+    ],
+)
+def test_advice_for_pasted_output_does_not_loop_if_every_node_is_down(state: str, kind: str) -> None:
+    outcome = run_state(4, state, use_pasted_input=True)
+    assert (outcome.kind, outcome.damage) == (kind, []), "\n".join([*outcome.events, outcome.summary()])
+
+
 def test_suggested_file_comparison_includes_option_that_its_plan_needs() -> None:
     outcome = run_state(800055, "2+0@v1.13.15 half-kicked:1=sb,300 left-files:2=5")
     assert (outcome.kind, outcome.damage, outcome.refusals) == ("healthy", [], [])

@@ -69,6 +69,8 @@ ALTERNATIVE_BOUNDARY = re.compile(
 """Matches the boundary between two alternatives in a piece of advice."""
 START_NODES = re.compile(r"\bstart (?!script)((?:[\w.-]+, )*[\w.-]+ and [\w.-]+|.+?)(?: again|[,;])")
 """Matches advice to start one node or a list of nodes."""
+START_IF_DOWN = re.compile(r"check whether (?P<nodes>.+?) (?:is|are) down\. If so, start ")
+"""Matches advice whose commands apply only if the nodes are not down."""
 COMPACT_FIRST = re.compile(r"compact the logs of the running members.*?\. Then (?P<rest>.*)")
 """Matches advice whose first commands must run before the rest of it."""
 PAUSE_FIRST = re.compile(r"run (?P<command>kubectl rollout pause [^(]*) \(.*?\), and then ")
@@ -311,6 +313,12 @@ class AdviceFollower:
         """
         if "ovnswap collect gathers more" in advice.text:
             self.stays_live = True  # The simulated shell cannot run that script, so the next status uses the cluster.
+        if (check := START_IF_DOWN.match(advice.text)) and self.is_any_machine_down(check["nodes"]):
+            machines, command = self.find_powered_off(check["nodes"]), OVNSWAP_COMMAND.search(advice.text)
+            if command and not machines:  # The machines are lost.
+                return self.run_ovnswap(parse_command(advice.text[command.start() :]), depth)
+            self.switch_on(machines)
+            return True
         if compaction := COMPACT_FIRST.match(advice.text):
             commands = list(takewhile(lambda line: "ovsdb-server/compact" in line, advice.commands))
             self.run_commands(commands or INLINE_LOOP.findall(advice.text), advice, depth)
@@ -402,6 +410,10 @@ class AdviceFollower:
         return [
             name for name in sorted(self.environment.powered_off) if re.search(rf"{re.escape(name)}(?![\w-])", text)
         ]
+
+    def is_any_machine_down(self, text: str) -> bool:
+        names = re.findall(r"[\w.-]+", text)
+        return any(machine.name in names and not machine.powered for machine in self.environment.lab.machines)
 
     def switch_on(self, machines: list[str]) -> None:
         for name in self.environment.powered_off.intersection(machines):
