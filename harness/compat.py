@@ -190,6 +190,14 @@ def _install_getattr(module: ModuleType) -> None:
         vars(module).setdefault("__path__", [])
 
 
+def _list_exported_names(removed: str) -> list[str]:
+    """Return the names that ``from removed import *`` binds: those of its successor, and its own old names."""
+    entry = table()[removed]
+    current = vars(import_module(entry.module)) if entry.module else {}
+    exported = current.get("__all__", [name for name in current if not name.startswith("_")])
+    return [*exported, *entry.names]
+
+
 class _RemovedModuleLoader:
     """A loader for removed modules. It creates an empty module that forwards to the new locations."""
 
@@ -197,6 +205,10 @@ class _RemovedModuleLoader:
         """Use the default module creation."""
 
     def exec_module(self, module: ModuleType) -> None:
+        def look_up(name: str) -> object:
+            return _list_exported_names(module.__name__) if name == "__all__" else released(module.__name__, name)
+
+        module.__getattr__ = look_up  # type: ignore[method-assign]
         _install_getattr(module)
 
     def get_code(self, name: str) -> CodeType | None:

@@ -246,6 +246,15 @@ def test_shared_module_is_importable_with_its_former_underscore() -> None:
         assert all(getattr(old, name) is value for name, value in vars(new).items() if inspect.isclass(value)), path
 
 
+def test_star_import_from_moved_module_binds_its_names() -> None:
+    old: dict[str, Any] = {}
+    new: dict[str, Any] = {}
+    exec("from harness.cluster._backups.loading import *", old)
+    exec("from harness.cluster.backups.loading import *", new)
+    assert len(new) > 1
+    assert old == new
+
+
 def test_removed_function_names_its_replacement() -> None:
     from harness.search.explore import explore
 
