@@ -12,7 +12,8 @@ from harness.addons.runbooks.lint import NOTE, lint
 from harness.addons.runbooks.reader import read_runbook
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from tests.support.cli import ovnswap
-from tests.support.paths import ROOT
+from tests.support.released_files import RELEASED_DIR
+from tests.support.releases import RELEASES
 from tests.support.views import healthy
 
 RULE = "STANDALONE-COPY"
@@ -21,7 +22,7 @@ FILE = "/etc/origin/ovn/ovnnb_db.db"
 STOP, START = (f"kubectl -n kube-system scale deploy/ovn-central --replicas={count}" for count in (0, 3))
 INSTALL = f"ssh {FIRST} mv /tmp/nb {FILE}"
 RESTART = "kubectl -n kube-system rollout restart deployment/ovn-central"
-EXPORTS = sorted((ROOT / "tests" / "data" / "released").glob("*/plan.md"))
+EXPORTS = sorted(RELEASED_DIR.glob("*/plan.md"))
 
 
 def find_noted_lines(path: Path) -> list[int]:
@@ -60,7 +61,7 @@ def test_lint_notes_conversion_in_script_that_can_only_be_run(tmp_path: Path) ->
 @pytest.mark.parametrize("path", EXPORTS, ids=lambda path: path.parent.name)
 def test_lint_notes_backups_in_export_of_earlier_release(path: Path) -> None:
     lines = path.read_text(encoding="utf-8").splitlines()
-    uses_plugin = path.parent.name not in ("8a8cce71", "c5d3f6db", "27174e87", "cf195cf1")
+    uses_plugin = path.parent.name in RELEASES[: RELEASES.index("8a8cce71")]
     expected = ["kubectl ko nb backup", "kubectl ko sb backup"] if uses_plugin else []
     assert [lines[number - 1] for number in find_noted_lines(path)] == expected
 
