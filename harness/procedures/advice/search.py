@@ -1,8 +1,12 @@
 """Search for the first step toward fixing a failed check. :mod:`.plan_advice` and :mod:`.direct_fixes` write the text.
 
-The search is depth-first, on a graph of problems and plans. A problem is a failed check. It leads to the candidate
-plans that may fix it, least disruptive first. A refused plan leads to a new problem: the first check that refuses it.
-The search stops at the first direct fix or allowed plan. For example:
+The search walks a graph of problems and plans. A problem is a failed check. For each problem, it tries in turn:
+
+1. A direct fix, which follows from the cluster's state without a search, such as correcting NODE_IPS.
+2. Every candidate plan, least disruptive first. The first plan that passes its preflight checks is the result.
+3. The refusals of those plans, depth-first. The first check that refuses a plan is a new problem.
+
+For example, if all plans for the first problem are refused:
 
     member B is damaged -> "repair B" is refused, because member C is down -> start C, or replace C
 
@@ -48,13 +52,16 @@ class RemedySearch:
 
     def find_remedy(self, check: Check) -> Remedy:
         """Return a fix for ``check``. Its text is empty if none is found."""
+        # These two kinds of advice name a plan, so adjust them if that plan would be refused.
         if (comparison := find_tag(check.todo, FileComparison)) is not None:
             return Remedy(self._fixes.add_needed_options(comparison).format(), check.commands)
         if check.id == "LAST-COPY":
             return self._fixes.advise_on_last_copy(check)
+        # The advice for an unresponsive server ends with a fix, which an allowed plan replaces.
         pod = find_tag(check.todo, UnresponsivePod)
         if pod is not None and (plan_remedy := self._search_plans(replace(check, todo=""))).text:
             return plan_remedy.with_prefix(f"{pod.preamble} ")
+        # A check's own advice normally suffices. An unready pod is often only a symptom, so search for its cause.
         if check.todo and check.id != "PODS":
             return Remedy.from_check(check)
         if remedy := self._find_direct_fix(check):

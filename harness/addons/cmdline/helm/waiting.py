@@ -29,7 +29,7 @@ class Strategy(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """How an upgrade waits, and whether it restores the previous revision after ``timeout`` seconds."""
+    """The waiting strategy of an upgrade, and whether it restores the previous revision after ``timeout`` seconds."""
 
     strategy: Strategy
     timeout: float
