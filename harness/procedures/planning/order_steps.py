@@ -231,7 +231,8 @@ class StepBuilder:
             if state.pods[node] != NO_POD or next_state.pods[node] == NO_POD:
                 continue
             # A pod of an old ReplicaSet joins without a rollout if it lists its own node.
-            if contains(members_of_either(next_state), node):
+            # Any other pod exits, even on a member's node, until the rollout has replaced it.
+            if contains(members_of_either(next_state), node) and has_address(next_state.pods[node], node):
                 yield steps.AwaitVoter(self._get_name(node), self._hosts[node])
             else:
                 yield steps.AwaitPodOn(self._get_name(node))

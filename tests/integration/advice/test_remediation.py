@@ -92,9 +92,10 @@ def test_removal_completes_after_old_node_is_restarted_as_advised(labelled: bool
         refusals = build_plan_with_remedies(PlanRequest("guarded", "remove", old_node), lab.view(), lab.files).refusals
         assert bool(refusals) is not labelled, "the plan should be refused only while the old node lacks the label"
         for refusal in refusals:
-            assert refusal.commands, refusal.todo
-            assert all(run_command(lab, command).code == 0 for command in refusal.commands)
-            lab.sleep(120.0)
+            assert refusal.todo.endswith(f"ovnswap plan add {old_node}")
+            addition = guarded.add(lab.view(), old_node)
+            assert not addition.refusals
+            PlanOperator(lab, addition, lab.view()).work()
         view = lab.view()
         plan = guarded.remove(view, old_node)
         assert not plan.refusals
