@@ -62,7 +62,9 @@ def _describe_plan(view: ClusterView, request: PlanRequest) -> str:
 def drop_unverified_advice(refusal: Check) -> Check:
     """Return ``refusal`` without its advice if no plan has verified that advice."""
     has_remedy = find_tag(refusal.todo, NeedsAccess) is not None or has_tag(refusal.todo, Advice.WAIT)
-    if refusal.id in CHECKS_WITHOUT_REMEDY and not has_remedy:
+    # Waiting does not help a pod without a node, which may exist only in the plan's forecast.
+    is_unscheduled_pod = refusal.id == "PODS" and not refusal.hosts
+    if (refusal.id in CHECKS_WITHOUT_REMEDY or is_unscheduled_pod) and not has_remedy:
         return replace(refusal, todo="", commands=())
     return refusal
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Standing
+from harness.cluster.other_containers import have_same_addresses
 from harness.cluster.rollout_state import RolloutState
 from harness.procedures.plan import StepForecast, forecast_steps
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, RolloutStatus, Scale, SetEnv, Step, StopCentral
@@ -109,6 +110,11 @@ def undoes_rollout(view: ClusterView, step: Step) -> bool:
     if not isinstance(step, SetEnv) or step.workload != CENTRAL:
         return False
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.address and not health.is_down(view, pod.address)]
+    # The step changes only the main container. An earlier command may also have changed the init containers.
+    central = view.workload(CENTRAL)
+    others = central.other_addresses if central is not None else None
+    if not all(have_same_addresses(pod.other_addresses, others) for pod in pods):
+        return False
     return bool(pods) and all(pod.env.get(step.variable) == step.value for pod in pods)
 
 

@@ -6,14 +6,18 @@ The cluster must become healthy without losing rows or healthy members.
 from __future__ import annotations
 
 import tomllib
+from contextlib import closing
 
 import pytest
 
 from ci.searches.state import load_states
-from harness.cluster import DATABASES
+from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import FaultKind
+from harness.cluster.spec import TODAY, ClusterSpec
+from harness.executors import create
 from harness.procedures.diagnosis import node_lists
-from harness.procedures.steps import AwaitVoter
+from harness.procedures.diagnosis.advice_forecast import undoes_rollout
+from harness.procedures.steps import AwaitVoter, SetEnv
 from tests.support.paths import ROOT
 from tests.support.truth.advice import ALL_FAULTS, random_state, run_state
 from tests.support.truth.advice_damage import exempt_damage, rows_on_disk
@@ -53,6 +57,22 @@ def test_following_advice_fixes_stored_state(name: str) -> None:
 def test_advice_for_pasted_output_does_not_loop_if_every_node_is_down(state: str, kind: str) -> None:
     outcome = run_state(4, state, use_pasted_input=True)
     assert (outcome.kind, outcome.damage) == (kind, []), "\n".join([*outcome.events, outcome.summary()])
+
+
+@pytest.mark.parametrize("changes_init_containers", [False, True])
+def test_restored_node_ips_avoids_restarts_only_if_init_containers_are_unchanged(changes_init_containers: bool) -> None:
+    with closing(create("sim", ClusterSpec(versions=TODAY))) as lab:
+        original, pods = lab.view().node_ips, {pod.name for pod in lab.view().pods_of(CENTRAL)}
+        lab.pause(CENTRAL)
+        set_env = lab.set_env_in_all_containers if changes_init_containers else lab.set_env
+        set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(original[:2]))
+        step = SetEnv("Deployment", CENTRAL, "NODE_IPS", original)
+        expects_no_restart = undoes_rollout(lab.view(), step)
+        step.act(lab, lab.view())
+        lab.resume(CENTRAL)
+        lab.sleep(60)
+        has_same_pods = {pod.name for pod in lab.view().pods_of(CENTRAL)} == pods
+    assert expects_no_restart is has_same_pods is (not changes_init_containers)
 
 
 def test_suggested_file_comparison_includes_option_that_its_plan_needs() -> None:
