@@ -65,8 +65,9 @@ def find_step(script: str, command: str) -> str:
 
 
 def changes(calls: list[list[str]]) -> list[str]:
-    """Return the calls other than reads of objects and of the Raft status."""
-    return [line for line in map(" ".join, calls) if not re.match(r"(-n \S+ )?get |.* cluster/status ", line)]
+    """Return the calls other than reads of objects, of permissions and of the Raft status."""
+    read_only = r"(-n \S+ )?(get|auth can-i) |.* cluster/status "
+    return [line for line in map(" ".join, calls) if not re.match(read_only, line)]
 
 
 @pytest.mark.core

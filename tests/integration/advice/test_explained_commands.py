@@ -34,7 +34,7 @@ EXECUTED = {
     ("empty-nb", "kubectl rollout restart deployment/kube-ovn-controller -n kube-system"): (
         "test_restart_replaces_only_controller_pods"
     ),
-    ("DRIFT", "kubectl set env daemonset/ovs-ovn -n kube-system OVN_DB_IPS=ADDRESSES"): (
+    ("DRIFT", "kubectl set env ds/ovs-ovn -n kube-system -c openvswitch OVN_DB_IPS=ADDRESSES"): (
         "test_set_env_updates_every_ovs_pod"
     ),
     ("NO-KICK", "kubectl ko nb kick <ID>"): "test_kicks_remove_dead_member",
@@ -52,9 +52,7 @@ INCOMPLETE = {
     ("SCALE-EARLY", "kubectl scale"),
     ("NO-SCALE", "kubectl scale deployment ovn-central"),
     ("REPLICAS", "kubectl scale deployment ovn-central"),
-    ("NO-ROLLOUT-STATUS", "kubectl set env"),
     ("CLIENTS-FORGOTTEN", "kubectl set env"),
-    ("ROLLOUT-UNAWAITED", "kubectl set env"),
     ("FILES-LEFT", "rm -rf"),
 }
 """Mentions of programs that lack the arguments to change anything. Most refer to a finding's or a runbook's command."""

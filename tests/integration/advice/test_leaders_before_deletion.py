@@ -83,7 +83,7 @@ def after_transfers(task: Task, route: Route, act: Callable[[], None], monkeypat
     # Each transfer also checks the files, so a query of ovsdb-tool does not mark this moment.
     owner, name, trigger = {
         Route.APPLY: (rollout, "require_intact_files", ""),
-        Route.SCRIPT: (terminal, "type_line", "get node -l"),
+        Route.SCRIPT: (terminal, "run_command", "get node -l"),
         Route.COMMANDS: (routes, "run_command", "pods=$("),
     }[route]
     original, calls = getattr(owner, name), list[None]()

@@ -45,8 +45,8 @@ def script_for(lab: Lab, verb: str) -> str:
 
 
 def changes(terminal: Terminal) -> list[str]:
-    """Return the kubectl calls other than get, exec, version and config, in order."""
-    read_only_verbs = ("get", "exec", "version", "config")
+    """Return the kubectl calls other than get, exec, version, config and auth, in order."""
+    read_only_verbs = ("get", "exec", "version", "config", "auth")
     return [
         " ".join(arguments)
         for arguments in terminal.calls

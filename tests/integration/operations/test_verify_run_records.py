@@ -242,8 +242,17 @@ def test_run_stays_unfinished_if_only_min_ready_seconds_was_changed(operators):
     assert_unfinished(operators)
 
 
-def test_replacement_stays_unfinished_if_both_nodes_are_members(operators):
+def test_own_replacement_stays_unfinished_if_both_nodes_are_members(operators):
+    store_records(operators, RunRecord("1", "replace", B, C, procedure="site:replace", state=STOPPED))
+    assert_unfinished(operators, "ovnswap resume --procedure site:replace")
+
+
+def test_guarded_replacement_with_both_members_is_unfinished_only_while_paused(operators):
+    """It pauses the rollout before the new node joins. Without that pause, a later change has added the node."""
     store_records(operators, RunRecord("1", "replace", B, C, state=STOPPED))
+    code, checks = verify(operators)
+    assert (code, checks["RUN"]["verdict"]) == (ExitCode.OK, "warn")
+    operators.lab.pause(CENTRAL)
     assert_unfinished(operators)
 
 
