@@ -25,6 +25,8 @@ from harness.runner.session import ObservedExecutor
 
 _POLL_SECONDS = 2.0
 """The simulated seconds between two observations of the cluster by the rehearsal."""
+_BUDGET_SECONDS = 120.0
+"""The simulated seconds after which the interpreter's work budget is renewed."""
 _CONFIRMATION = b"go\n"
 _CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "mv", "rm")
 
@@ -67,6 +69,7 @@ class ExportShell(OperatorShell):
         # The terminal has no pasted input for dd to discard.
         self.shell.programs = {**self.shell.programs, **dict.fromkeys(("stty", "dd", "uname"), true)}
         self._is_in_change = False
+        self._budget_renewed_at = cluster.now()
 
     def attach(self, session: ObservedExecutor) -> None:
         self._session_clock.session = session
@@ -80,6 +83,9 @@ class ExportShell(OperatorShell):
         return code
 
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
+        # The step's timeout already limits a script that waits, so only work without waiting counts as endless.
+        if self.cluster.now() >= self._budget_renewed_at + _BUDGET_SECONDS:
+            self.work, self._budget_renewed_at = WORK_BUDGET, self.cluster.now()
         source = call.streams.read
         if call.name == "read" and isinstance(source, Input) and source.left == _CONFIRMATION:
             self.on_prompt()
