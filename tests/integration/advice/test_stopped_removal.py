@@ -43,8 +43,13 @@ def test_commands_in_refusal_restore_old_member_and_let_removal_finish(
 
     refusal = environment.run_cli(*REMOVE)
     assert (refusal.code, f"nothing was changed: {check_id}" in refusal.err) == (ExitCode.REFUSED, True), refusal.err
-    for command in re.search(r"\(run: (kubectl [^)]*)\)", refusal.err)[1].split("; "):
-        assert run_command(lab, command).code == 0
+    if is_pod_deleted:
+        for command in re.search(r"\(run: (kubectl [^)]*)\)", refusal.err)[1].split("; "):
+            assert run_command(lab, command).code == 0
+    else:
+        assert f"ovnswap plan add {OLD}" in refusal.err
+        addition = environment.run_cli("apply", "add", OLD, "--yes", "--no-write-probe")
+        assert addition.code == ExitCode.OK, addition.err
     for _ in range(200):
         lab.sleep(1.0)
         assert all(len(health.running_hosts(lab.view(), database)) >= 2 for database in DATABASES)

@@ -9,6 +9,7 @@ import pytest
 from harness.procedures import remedies
 from harness.procedures.advice import direct_fixes, returning_members
 from harness.procedures.diagnosis.conditions import wrong_values
+from harness.procedures.steps import documented
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
@@ -20,6 +21,12 @@ POWERED_OFF = "3+1@v1.14.25 off:2=90 node-ips:3=0.71,90"
 # The rollout has replaced one of the two running pods, so every value of NODE_IPS restarts a member.
 INVALID_NODE_IPS = "3+1@v1.14.25 node-ips:2=0.3,300{disk} wrong-node-ips:1=#0,172.18.0.5,#1,300"
 SEED = 551093700518
+
+
+@pytest.fixture(autouse=True)
+def _name_container_in_set_env(monkeypatch: pytest.MonkeyPatch) -> None:
+    """WITHOUT_POD needs a rollout that stays stalled, and a change of the init containers would start a new one."""
+    monkeypatch.setattr(documented, "set_env_in_all_containers", lambda lab, *arguments: lab.set_env(*arguments))
 
 
 def has_event(outcome: RunOutcome, text: str) -> bool:

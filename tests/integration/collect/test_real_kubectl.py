@@ -28,6 +28,7 @@ def test_real_kubectl_produces_same_file_as_fake(tmp_path: Path) -> None:
         pod = re.search(r"/pods/([^/]+)/exec", socket.path)
         assert pod is not None
         env = {"PATH": f"{tmp_path}/inside:{os.environ['PATH']}", "POD": str(tmp_path / pod[1])}
+        env["POD_IP"] = (tmp_path / pod[1] / "address").read_text().strip()
         socket.send(1, subprocess.run(command, env=env, stdout=subprocess.PIPE, check=True).stdout)
         socket.end()
 

@@ -40,7 +40,7 @@ def files(tmp_path_factory):
         "damaged": damaged,
         "old": re.sub(r"(?m)^\d{4}-\d\d-\d\dT", "2020-01-01T", healthy, count=1),
         "truncated": healthy[: healthy.rindex("Servers:")],
-        "truncated, no end marker": unmarked[: unmarked.rindex("$ kubectl")],
+        "truncated, no end marker": unmarked[: unmarked.rindex("$ kubectl", 0, unmarked.rindex("Servers:"))],
         "denied": re.sub(r"(?s)(-c ovn-central --) .*?check-cluster \S+sb_db.db\n", denial, healthy, count=1),
     }
 
