@@ -31,10 +31,10 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
         "New pods wait for it",
         "ovs-ovn: 0 restarts with flow handover, 4 without",
         f"ovnswap plan replace kube-ovn-control-plane4 --with {OLD_NODE} cluster.txt -f rollback.md",
-        "remove 172.18.0.4 from nb. The removed server ID cannot be reused",
         f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4 --backend kube --context NAME",
     ):
         assert phrase in page
+    assert IRREVERSIBLE not in page
 
 
 #: A positive and a negative assertion share this phrase, so a rewording cannot silently disable the negative one.

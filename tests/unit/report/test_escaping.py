@@ -120,14 +120,15 @@ STUBBED_PROGRAMS = (
 def run(lines: str, where: Path) -> None:
     """Run ``lines`` in bash with every external program stubbed, and check that no payload was executed."""
     lines = re.sub(r" = \d+ \]; do sleep", " != '' ] || true; do sleep", lines)  # Make wait loops end immediately.
-    lines = lines.replace("; do sleep 3; done", "; do break; done").replace("seq 60", "seq 1")
+    lines = re.sub(r"; do sleep [35]; done", "; do break; done", lines).replace("seq 60", "seq 1")
     lines = lines.replace("${nodes:?has no pod}", "node")  # An empty list would end the shell.
     stubs = "kubectl() { [ $1 != get ]; }\n" + "".join(f"{name}() {{ :; }}\n" for name in STUBBED_PROGRAMS)
     stubs += 'grep() { [ "$1" != -Eiq ]; }\n'  # No server is down, so that no backup is skipped.
     with tempfile.NamedTemporaryFile("w", encoding="utf-8") as script:  # The text can exceed the size of an argument.
         script.write(stubs + lines)
         script.flush()
-        done = subprocess.run(["bash", script.name], cwd=where, capture_output=True, text=True, check=False)
+        command = ["bash", script.name]
+        done = subprocess.run(command, cwd=where, capture_output=True, text=True, check=False, timeout=120)
     assert "command not found" not in done.stderr
     assert "syntax error" not in done.stderr
     files = sorted(path.name for path in where.iterdir())
