@@ -34,7 +34,7 @@ EXECUTED = {
     ("empty-nb", "kubectl rollout restart deployment/kube-ovn-controller -n kube-system"): (
         "test_restart_replaces_only_controller_pods"
     ),
-    ("DRIFT", "kubectl set env ds/ovs-ovn -n kube-system -c openvswitch OVN_DB_IPS=ADDRESSES"): (
+    ("DRIFT", "kubectl set env ds/ovs-ovn -n kube-system -c openvswitch OVN_DB_IPS=LIST"): (
         "test_set_env_updates_every_ovs_pod"
     ),
     ("NO-KICK", "kubectl ko nb kick <ID>"): "test_kicks_remove_dead_member",
@@ -99,7 +99,7 @@ def test_set_env_updates_every_ovs_pod(environment: CliEnvironment) -> None:
     run_printed(lab, f"kubectl set env daemonset/ovs-ovn -n kube-system OVN_DB_IPS={lab.spec.address(C)}", "sleep 300")
     assert select_checks(environment, "DRIFT", "status")
     with assert_no_harm(lab):
-        run_printed(lab, read_explained_command("DRIFT", "kubectl").replace("ADDRESSES", addresses), "sleep 300")
+        run_printed(lab, read_explained_command("DRIFT", "kubectl").replace("LIST", addresses), "sleep 300")
     assert {pod.env["OVN_DB_IPS"] for pod in lab.view().pods_of("ovs")} == {addresses}
     assert select_checks(environment, "DRIFT", "status") == []
 
