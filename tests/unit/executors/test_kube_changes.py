@@ -72,6 +72,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "annotate_pod": ("ovn-central-1", "x", "y"),
     "scale": ("ovn-central", 2),
     "set_env": ("Deployment", "ovn-central", "NODE_IPS", "10.0.0.1"),
+    "set_env_in_all_containers": ("Deployment", "ovn-central", "NODE_IPS", "10.0.0.1"),
     "patch_rollout": ("ovn-central",),
     "pause": ("ovn-central",),
     "resume": ("ovn-central",),

@@ -43,7 +43,8 @@ ARGUMENTS = {
     "timeout": st.integers(1, 200),
     **dict.fromkeys(("number", "total", "at_once"), st.integers(1, 7)),
     **dict.fromkeys(
-        ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "unschedulable"), st.booleans()
+        ("accept_stall", "bootstraps", "given_up", "restarts", "restarts_members", "all_containers", "unschedulable"),
+        st.booleans(),
     ),
     "source": TEXTS | NODES,
     "database": st.sampled_from(Database),

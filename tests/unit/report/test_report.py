@@ -210,7 +210,7 @@ def test_documented_script_prompts_after_each_command_and_stops_at_eof(kubectl: 
     code, seen = run_script(script_of("documented remove"), kubectl, answers=3)
     assert code != 0
     assert re.search(r"STOPPED\D+3\b", seen)
-    assert [line.partition(" ")[2] for line in logged_commands(kubectl)] == [
+    assert [line.partition(" ")[2] for line in logged_commands(kubectl) if " auth can-i " not in line] == [
         "-n kube-system get pod -o wide",
         "ko nb status",
         "ko nb kick 4984",
