@@ -61,7 +61,7 @@ def test_member_can_be_removed_with_kubectl(lab: Lab) -> None:
 def test_exec_reaches_real_servers_and_files(lab: Lab) -> None:
     status = lab.cluster.status(Database.NB, NODE).status
     pods = [pod.name for pod in lab.cluster.view().pods if (pod.app, pod.node) == ("ovn-central", NODE)]
-    exec_prefix = f"kubectl -n kube-system exec {pods[0]} -- "
+    exec_prefix = f"kubectl -n kube-system exec {pods[0]} -c ovn-central -- "
 
     def exec_in_pod(line: str) -> str:
         process = lab.type(exec_prefix + line)
