@@ -184,10 +184,10 @@ def kubectl(tmp_path: Path) -> Path:
 
 
 def logged_commands(tools: Path) -> list[str]:
-    """Return the logged commands, except those that update the run record."""
+    """Return the logged commands, except those that check permissions or update the run record."""
     log = tools.parent / "asked"
     lines = log.read_text(encoding="utf-8").splitlines() if log.exists() else []
-    return [line for line in lines if " lease ovnswap " not in line and " create " not in line]
+    return [line for line in lines if not re.search(r" (auth can-i|lease ovnswap|create) ", line)]
 
 
 def run_script(text: str, tools: Path, answers: int) -> tuple[int, str]:
@@ -210,7 +210,7 @@ def test_documented_script_prompts_after_each_command_and_stops_at_eof(kubectl: 
     code, seen = run_script(script_of("documented remove"), kubectl, answers=3)
     assert code != 0
     assert re.search(r"STOPPED\D+3\b", seen)
-    assert [line.partition(" ")[2] for line in logged_commands(kubectl) if " auth can-i " not in line] == [
+    assert [line.partition(" ")[2] for line in logged_commands(kubectl)] == [
         "-n kube-system get pod -o wide",
         "ko nb status",
         "ko nb kick 4984",
