@@ -157,7 +157,7 @@ def test_pause_is_retried_until_it_succeeds_or_times_out(
 
 def change(lab: SimulatedExecutor, tag: str = "v1.16.2", **spec: Any) -> None:
     """Change the image, as a chart upgrade does."""
-    box = {"name": CENTRAL, "image": f"kubeovn/kube-ovn:{tag}"}
+    box = {"name": CENTRAL, "image": f"docker.io/kubeovn/kube-ovn:{tag}"}
     patch = {"spec": {"template": {"spec": {"containers": [box]}}, **spec}}
     lab.kube.store.patch("Deployment", "kube-system", CENTRAL, patch, manager="helm")
 
