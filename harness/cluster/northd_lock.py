@@ -59,6 +59,18 @@ def partition_pods(view: ClusterView, hosts: Collection[str] | None = None) -> t
     return listing, [pod for pod in pods if pod not in listing]
 
 
+def find_kicked_pods(view: ClusterView) -> list[Pod]:
+    """Return the Ready pods that are not members of nb.
+
+    The ovn-northd of a kicked member keeps the lock until its container exits. Pods that exec did not reach are left
+    out, because each further exec would wait for its timeout.
+    """
+    members = health.member_hosts(view, Database.NB)
+    unreachable = {report.node for report in view.reports if report.query_failed}
+    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready)
+    return [pod for pod in pods if pod.address not in members and pod.node not in unreachable]
+
+
 def has_incomplete_pods(view: ClusterView) -> bool:
     """Return whether the NODE_IPS of some member's pod lacks a live member. Otherwise, any instance can be active."""
     _, incomplete = partition_pods(view)

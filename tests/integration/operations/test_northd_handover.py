@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
-from harness import scenario
+from harness import Plan, scenario
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
 from harness.cluster import CENTRAL, Database, nb_leader, northd_lock
 from harness.cluster.spec import ClusterSpec
@@ -16,7 +16,7 @@ from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.procedures.steps import RollNextPod
+from harness.procedures.steps import Remove, RollNextPod
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.northd_handover import (
     Handover,
@@ -113,6 +113,20 @@ def test_lock_follows_leader_only_if_active_northd_does_not_list_it(lab):
     assert find_nodes(lab, "active") == holders != [NEW]
     elect(lab, Database.NB, NEW)
     assert follow_leaders(lab, lab.view()) is Handover.DONE
+    assert find_nodes(lab, "active") == [NEW]
+
+
+@pytest.mark.parametrize("databases", [[Database.NB], [Database.NB, Database.SB]], ids=["nb", "both"])
+def test_handover_takes_lock_from_kicked_member(lab, databases):
+    (holder,) = find_nodes(lab, "active")
+    for database in Database:
+        elect(lab, database, next(node for node in OUTDATED if node != holder))
+    view = lab.view()
+    for database in databases:
+        steps = (Remove(database, view.node(holder).address),)
+        Runner(lab, Plan("", "remove", None, None, steps)).run()
+    assert find_nodes(lab, "active") == [holder]
+    assert hand_over_northd_lock(lab)
     assert find_nodes(lab, "active") == [NEW]
 
 
