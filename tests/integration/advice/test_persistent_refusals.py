@@ -89,6 +89,8 @@ def test_advice_removes_refusal(
     else:
         todo = re.sub(r"\bNODE\b", C, check["todo"]).removeprefix(check["todo"].rpartition("otherwise")[0])
         assert operator.follow(Advice(todo, check["commands"])), operator.outcome.events
+        if "check the status again" in todo:
+            operator.run()
     environment.lab.sleep(200.0)
     assert find_refusals(environment, *change) == {}, operator.outcome.events
 
