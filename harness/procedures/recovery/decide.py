@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, health
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy
 from harness.cluster.addresses import is_ip
 from harness.cluster.database_copy import candidate_nodes, copies_ahead, unread_files
 from harness.errors import BadInput, NothingToDo
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.recovery import _kicked_source
 from harness.procedures.recovery.decide_rebuild import decide_rebuild, decide_rebuild_from_file, decide_without_copy
 from harness.procedures.recovery.decide_rejoin import decide_with_leaders
 from harness.procedures.recovery.decide_restart import decide_restart, decide_start_of_other_members
@@ -39,20 +40,8 @@ def decide(facts: RecoveryFacts) -> Decision:
             return refusal
     if len(running) == len(DATABASES):
         return decide_with_leaders(facts, ahead)
-    running = [database for database in running if not _excludes_source(facts, database)]
+    running = [database for database in running if not _kicked_source.is_chosen_node_kicked(facts, database)]
     return _decide_without_leader(facts, running, ahead)
-
-
-def _excludes_source(facts: RecoveryFacts, database: Database) -> bool:
-    """Check whether the node that ``--copy`` names was removed from ``database``, which must then be rebuilt too.
-
-    That node starts first. It would crash-loop with its old file, and bootstrap a second cluster without one.
-    """
-    view, node = facts.view, facts.view.node(facts.choice.node)
-    if node is None or facts.choice.file or node.address in health.member_hosts(view, database):
-        return False
-    copies = [copy for copy in facts.find_copies_in_use(database) if copy.node == node.name]
-    return any(copy.cluster_id == view.cluster_id(database) for copy in copies)
 
 
 def _find_copies_ahead(facts: RecoveryFacts) -> CopiesAhead:
@@ -109,7 +98,12 @@ def _decide_without_leader(facts: RecoveryFacts, running: list[Database], ahead:
         return decide_without_copy(facts, losses)
     if not _needs_rebuild(facts.view, assessed) and has_all_databases:
         return decide_start_of_other_members(facts) or decide_restart(facts, assessed)
-    return unreadable or decide_rebuild(facts, assessed, [database for database in ahead if database in running])
+    if unreadable:
+        return unreadable
+    assessed = [_kicked_source.mark_lost_if_chosen_node_is_kicked(facts, loss) for loss in assessed]
+    rebuild = decide_rebuild(facts, assessed, [database for database in ahead if database in running])
+    _kicked_source.require_choice_if_source_is_kicked(facts, rebuild.cluster, assessed)
+    return rebuild
 
 
 def _needs_rebuild(view: ClusterView, losses: list[DatabaseLoss]) -> bool:
