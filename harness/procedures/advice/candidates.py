@@ -37,7 +37,11 @@ def find_affected_nodes(view: ClusterView, check: Check) -> list[Node]:
     """Return the nodes that ``check`` names, or by default all members and all listed or labeled nodes."""
     labelled = (node.address for node in view.labelled())
     hosts = check.hosts or (*view.node_ips, *sorted(health.all_member_hosts(view)), *labelled)
-    return [node for host in dict.fromkeys(hosts) if (node := view.node_at(host)) is not None]
+    nodes = [node for host in dict.fromkeys(hosts) if (node := view.node_at(host)) is not None]
+    if not nodes and not check.hosts:
+        # A member that has lost both its address and its label can still be found by its pod.
+        return list(candidate_nodes(view))
+    return nodes
 
 
 class CandidatePlans:

@@ -281,4 +281,17 @@ def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
     # whose address has changed, and whose files belong to another cluster.
     left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
     moved = [node for node in _unready_non_members(view) if node.address not in view.node_ips][: len(left)]
-    return (*non_member_nodes(view), *partial_members, *moved)
+    missing = (*non_member_nodes(view), *partial_members, *moved)
+    return (*missing, *(node for node in _find_down_majority(view) if node not in missing))
+
+
+def _find_down_majority(view: ClusterView) -> list[Node]:
+    """Return the nodes in NODE_IPS that are down and are not members, if they outnumber the members.
+
+    An incomplete change leaves one such node. If there are more, the first node has probably lost its disk and
+    bootstrapped a new cluster while they were down.
+    """
+    members = health.all_member_hosts(view)
+    listed = (node for node in view.nodes if node.address in view.node_ips)
+    down = [node for node in listed if not node.ready and node.address not in members]
+    return down if members and len(down) > len(members) else []
