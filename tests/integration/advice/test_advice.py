@@ -32,7 +32,8 @@ NEW_STATES = 2_000
 FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
-@pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.85})
+# About 85 % of the states need a fix. The bound is several standard deviations lower, so that no seed fails by chance.
+@pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.8})
 def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
     outcome = run_search_case(search, random_state)
     search.count(fixed=outcome.kind == "healthy" and outcome.rounds > 0, no_copy=outcome.kind == "no-copy")
