@@ -32,7 +32,7 @@ NEW_STATES = 2_000
 FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
-# About 85 % of the states need a fix. The bound is several standard deviations lower, so that no seed fails by chance.
+# About 85 % of the states need a fix. The bound is much lower, so that the result does not depend on the seed.
 @pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.8})
 def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
     outcome = run_search_case(search, random_state)
