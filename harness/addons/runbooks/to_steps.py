@@ -56,7 +56,8 @@ def convert_to_steps(
             continue
         change = converter.record_upgrade(call)
         if harm := find_tag(change, KnownHarm):
-            unclear.append(UnrecognizedLine(call.line, call.text, f"the cluster's TLS setting; {harm.fix}", harm.why))
+            expected = f"the cluster's {harm.setting}; {harm.fix}"
+            unclear.append(UnrecognizedLine(call.line, call.text, expected, harm.why))
         elif change:
             untried.append(UnsimulatedCommand(call.line, call.text, change))
         try:

@@ -209,10 +209,14 @@ def test_pass_names_file_that_conflicts_with_shown_values(tmp_path: Path, file: 
 
 @pytest.mark.parametrize("addresses", [(), (ADDRESSES[1], ADDRESSES[0], ADDRESSES[2])], ids=["labels", "list"])
 @pytest.mark.parametrize("chart_v2", [False, True])
-def test_printed_upgrade_keeps_tls_and_needs_no_assumption(tmp_path: Path, chart_v2: bool, addresses) -> None:
+def test_printed_upgrade_keeps_tls_and_stored_values(tmp_path: Path, chart_v2: bool, addresses) -> None:
     spec = replace(SPEC, chart_v2=chart_v2, has_tls=True)
     with closing(SimulatedExecutor(spec)) as cluster:
         (command,) = UpgradeChart(addresses).commands(cluster.view())
     assert ("kubeovn/kube-ovn-v2 " in command) is chart_v2
     run = run_script(Path(write(tmp_path, f"{command}\n{ROLLOUT}")), spec)
-    assert (run.code, run.failures, run.refused, run.helm_assumptions) == (0, (), (), ())
+    assert (run.code, run.failures, run.refused) == (0, (), ())
+    # Only the reordered list changes a field, which another manager may own.
+    assert [assumption.abbreviation for assumption in run.helm_assumptions] == (
+        ["no Helm 4 conflict"] if addresses else []
+    )

@@ -99,6 +99,8 @@ class Case:
     ready: int | None = None
     """The number of Ready pods with the new list when Helm returns, or None if that depends on timing."""
     clients: tuple[str, ...] = (HELM_3, HELM_4)
+    manual_change: str = ""
+    """A command that runs before the upgrades."""
 
 
 def set_members(addresses: str) -> str:
@@ -107,6 +109,7 @@ def set_members(addresses: str) -> str:
 
 SET = set_members(REORDERED)
 TWO = ",".join(SPEC.addresses()[:2])
+EDIT = f"{KUBECTL} set env deploy/ovn-central -c ovn-central NODE_IPS={REORDERED}"
 CASES = {
     "no-wait": Case(f"{SET} --version {TODAY.kube_ovn}", 0, REORDERED, "first", 0),
     "wait-off": Case(f"{SET} --wait=false --timeout {{short}}", 0, REORDERED, "first", 0),
@@ -131,6 +134,8 @@ CASES = {
     "set-variants": Case("--set-json a=1 --set-string b=1 --set-file MASTER_NODES=two.txt --set-literal c=1", 0, TWO),
     "reuse": Case(f"{SET}; --reuse-values --set a=1; --reset-then-reuse-values --set a=2", 0, REORDERED),
     "reset": Case(f"{SET}; --reset-values", 0, INSTALLED),
+    "client-side": Case("--server-side=false", 0, INSTALLED, clients=(HELM_4,), manual_change=EDIT),
+    "forced": Case("--server-side=true --force-conflicts", 0, INSTALLED, clients=(HELM_4,), manual_change=EDIT),
 }
 
 
@@ -147,14 +152,17 @@ PRINT_WORKLOADS = (
 
 
 def write_script(case: Case, home: Path, helm: str, *, install: str = "", extra: str = "", scale: float = 1.0) -> Path:
-    """Write a script that runs ``case`` and prints its results. ``scale`` multiplies the timeouts."""
+    """Write a script that runs ``case`` and prints its results. ``scale`` multiplies the timeouts.
+
+    ``extra`` is added to the installation, and to each upgrade that does not choose its own apply method.
+    """
     (home / "two.yaml").write_text(f"MASTER_NODES: {TWO}\n")
     (home / "two.txt").write_text(TWO)
-    upgrade = f"{helm} -n {SPEC.namespace} upgrade kube-ovn ./chart {extra}"
-    lines = ["#!/bin/bash", f"{upgrade} {install} {set_members(INSTALLED)} || exit"]
+    upgrade = f"{helm} -n {SPEC.namespace} upgrade kube-ovn ./chart"
+    lines = ["#!/bin/bash", f"{upgrade} {extra} {install} {set_members(INSTALLED)} || exit", case.manual_change]
     lines += [block_rollout(case.blocked)] if case.blocked else []
     options = case.upgrades.format(short=f"{6 * scale:g}s", long=f"{50 * scale:g}s")
-    lines += [f"{upgrade} {text}" for text in options.split(";")]
+    lines += [f"{upgrade} {'' if '--server-side' in text else extra} {text}" for text in options.split(";")]
     lines += ['echo "exit code $?"', PRINT_PODS, PRINT_WORKLOADS]
     (home / "upgrade.sh").write_text("\n".join([*lines, ""]))
     return home / "upgrade.sh"

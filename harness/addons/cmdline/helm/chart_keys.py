@@ -35,6 +35,9 @@ class ChartKeys:
 IMAGE_TAG = "global.images.kubeovn.tag"
 IMAGE_DEFAULTS = {"global.registry.address": "docker.io/kubeovn", "global.images.kubeovn.repository": "kube-ovn"}
 DEFAULT_NAMESPACE, DEFAULT_DIRECTORY, DEFAULT_LABEL = "kube-system", "/etc/origin/ovn", ("kube-ovn/role", "master")
+REPLICA_COUNT, DEFAULT_REPLICA_COUNT = "replicaCount", 1
+OLD_CHART_RELEASES = ("v1.11.", "v1.12.")
+"""The prefixes of the releases whose chart v1 takes the number of replicas from ``replicaCount``, not from the list."""
 _REQUESTS = {"cpu": "300m", "memory": "200Mi"}
 _LIMITS = {"cpu": "3", "memory": "4Gi", "ephemeral-storage": "1Gi"}
 _HOSTED_MODE_SETTINGS = ("namespace", "replicas", "nbAddress", "sbAddress", "service", "storage")

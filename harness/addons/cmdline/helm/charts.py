@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any
 
@@ -14,12 +14,14 @@ from harness.addons.cmdline.helm.chart_keys import CHART_V1, CHART_V2, ChartKeys
 from harness.addons.cmdline.helm.chart_source import ChartSource, read_chart
 from harness.addons.cmdline.helm.command import HelmCommand
 from harness.addons.cmdline.helm.errors import RejectedByHelm
+from harness.addons.cmdline.helm.field_conflicts import FieldConflicts, read_field_conflicts
 from harness.addons.cmdline.helm.values import FileReader, list_overridden_files, read_values
 from harness.addons.cmdline.helm.values_file import merge_values
 from harness.addons.cmdline.helm.waiting import Wait, read_wait
 from harness.addons.cmdline.version_changes import describe_chart_change
-from harness.cluster import ClusterView
+from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.addresses import split_list
+from harness.cluster.health import majority
 from harness.util.tagged_text import tag
 
 _MEMBER_ASSIGNMENT = re.compile(rf"\b({CHART_V1.members}|{CHART_V2.members})=(?:\{{[^}}]*\}}|(?:\\.|[^,])*)")
@@ -36,6 +38,8 @@ class KnownHarm:
 
     why: str
     fix: str
+    setting: str = "TLS setting"
+    """The property of the cluster that the upgrade has to keep."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +67,7 @@ class ChartUpgrade:
     """The defaults that apply from a local chart's values.yaml."""
     overridden_files: tuple[str, ...] = ()
     """The values files that conflict with a runbook's code block."""
+    field_conflicts: FieldConflicts = field(default=FieldConflicts.POSSIBLE, kw_only=True)
 
     @property
     def addresses(self) -> tuple[str, ...]:
@@ -84,14 +89,27 @@ class ChartUpgrade:
             chart_values = previous.chart_values
         return replace(self, values=values, chart_values=chart_values, keeps_installation=previous.keeps_installation)
 
-    def describe_unsimulated(self, view: ClusterView, *, has_tls: bool | None = None) -> str:
+    def empties_version_compatibility(self, release: str) -> bool:
+        """Return whether the upgrade empties ovn-central's OVN_VERSION_COMPATIBILITY on the Kube-OVN ``release``.
+
+        Since v1.13.0, chart v1 gives the variable a value only in an upgrade to another chart version, which the lab
+        does not simulate (``kubeovn.ovn.versionCompatibility`` in templates/_helpers.tpl). Chart v2 takes it from a
+        value, and the chart of v1.12 from the update strategy of ovs-ovn, so both keep it.
+        """
+        return self.chart.keys is CHART_V1 and not self._has_replica_count(release)
+
+    def describe_unsimulated(
+        self, view: ClusterView, *, has_tls: bool | None = None, installed_replicas: int | None = None
+    ) -> str:
         """Describe a change that the lab cannot simulate on the cluster ``view``, or return "" if there is none.
 
         ``has_tls`` is whether the real cluster uses TLS, or None if that is unknown. A lab itself never does.
+        ``installed_replicas`` is the replica count before the procedure started, if ``view`` is from a later time.
         """
         return (
             self._describe_tls_change(has_tls)
             or describe_chart_change(self._list_versions(), view.versions.kube_ovn)
+            or self._describe_wrong_replica_count(view, installed_replicas)
             or next(self._describe_changes(self.chart.keys, view), "")
         )
 
@@ -120,6 +138,41 @@ class ChartUpgrade:
             yield Assumption(f"assumes that {self.command.chart} has the default values.yaml", "values.yaml not read")
         for name in self.overridden_files:
             yield Assumption(f"uses a code block's values, which conflict with {name}", f"code block overrides {name}")
+
+    def relies_on_stored_replica_count(self, release: str) -> bool:
+        """Return whether the number of replicas comes from a value that was stored before the procedure started."""
+        if not (self._has_replica_count(release) and self.keeps_installation):
+            return False
+        return self._look_up_changed(chart_keys.REPLICA_COUNT, chart_keys.DEFAULT_REPLICA_COUNT) is _ABSENT
+
+    def _has_replica_count(self, release: str) -> bool:
+        return self.chart.keys is CHART_V1 and release.startswith(chart_keys.OLD_CHART_RELEASES)
+
+    def _describe_wrong_replica_count(self, view: ClusterView, installed_replicas: int | None) -> str:
+        """Describe a replica count that differs from the length of the member list, or return "" if they match."""
+        name, release = chart_keys.REPLICA_COUNT, view.versions.kube_ovn
+        if not self._has_replica_count(release):
+            return ""
+        central = view.workload(CENTRAL)
+        current_replicas = len(view.labelled()) if central is None else central.replicas
+        value = _look_up(self._merged_values, name)
+        if self.relies_on_stored_replica_count(release):
+            origin, value = "stored", current_replicas if installed_replicas is None else installed_replicas
+        elif value in (_ABSENT, None):
+            origin, value = "default", chart_keys.DEFAULT_REPLICA_COUNT
+        else:
+            origin = "Helm"
+        replicas, member_count = _format_value(value), len(self.addresses or view.labelled())
+        if replicas == str(member_count):
+            return ""
+        setting, fix = f"the {origin} value {name}={replicas}", f"add --set {name}={member_count}"
+        # Lint does not follow label changes here, so only an explicit list proves how many members remain.
+        quorum = majority(min(member_count, current_replicas))
+        if self.addresses and replicas in map(str, range(quorum)):
+            why = f"the chart of {release} scales ovn-central to {replicas} of {member_count} members, below quorum"
+            return tag(f"{setting} stops members ({why}) -> {fix}", KnownHarm(why, fix, "replica count"))
+        cause = f"the chart of {release} uses it although the list has {member_count} members"
+        return f"{setting} is not simulated ({cause}) -> {fix}"
 
     def _find_tls(self) -> object:
         """Return the value of the chart's switch for TLS, or None if the installed value stays."""
@@ -207,11 +260,6 @@ class ChartUpgrade:
         mode = values.get("installMode", "full")
         if mode != "full" and (has_clients or mode != "controlPlaneOnly"):
             yield "installMode", mode
-        # Only the chart of v1.12 sets the replica count independently of the member list.
-        replicas = values.get("replicaCount")
-        member_count = len(self.addresses or view.labelled())
-        if view.versions.kube_ovn.startswith("v1.12.") and replicas not in (None, member_count, str(member_count)):
-            yield "replicaCount", replicas
 
 
 def read_upgrade(command: HelmCommand, read_file: FileReader, shown_values: str = "") -> ChartUpgrade:
@@ -231,6 +279,7 @@ def read_upgrade(command: HelmCommand, read_file: FileReader, shown_values: str 
         # With --reuse-values, Helm also keeps the defaults of the installed chart.
         chart_values={} if _keeps_old_defaults(command) else chart.values or {},
         overridden_files=tuple(list_overridden_files(command, read_file, shown_values)),
+        field_conflicts=read_field_conflicts(command),
     )
     _read_members(merge_values(upgrade.chart_values, values), chart.keys)  # This raises if the list is invalid.
     return upgrade

@@ -81,16 +81,15 @@ OPTIONS: dict[str, HelmOption] = {
     **dict.fromkeys(
         ("cleanup-on-fail", "create-namespace", "install", "skip-crds", "wait-for-jobs"), HelmOption(_HARMLESS)
     ),
-    # The lab behaves as if these were set. It runs no hooks, and overwrites a value that kubectl has changed.
+    # The lab behaves as if this were set, because it runs no hooks.
     "no-hooks": HelmOption(_HARMLESS),
-    "force-conflicts": HelmOption(_HARMLESS, needs_helm_4=True),
+    # The lab always overwrites a value that kubectl has changed. field_conflicts.py decides when Helm 4 does the same.
+    "force-conflicts": HelmOption(_MODELED, needs_helm_4=True),
+    "server-side": HelmOption(_MODELED, takes_value=True, needs_helm_4=True),
     "devel": HelmOption(_NOT_MODELED, reason="it can select a prerelease of the chart"),
     "force": HelmOption(_NOT_MODELED, reason=_REPLACES),
     "force-replace": HelmOption(_NOT_MODELED, needs_helm_4=True, reason=_REPLACES),
     **dict.fromkeys(("post-renderer", "post-renderer-args"), _POST_RENDERER),
-    "server-side": HelmOption(
-        _NOT_MODELED, takes_value=True, needs_helm_4=True, reason="it decides whether a manual change is a conflict"
-    ),
     "take-ownership": HelmOption(_NOT_MODELED, reason="it can replace an installation that Helm did not create"),
 }
 

@@ -4,22 +4,33 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from fake_kube.start_script import VERSION_COMPATIBILITY
 from harness.addons.cmdline.helm.charts import Assumption, ChartUpgrade, read_upgrade
 from harness.addons.cmdline.helm.command import parse_helm_command
 from harness.addons.cmdline.helm.errors import HelmError, RejectedByHelm, UnsupportedHelmInput
+from harness.addons.cmdline.helm.field_conflicts import FieldConflicts
 from harness.addons.cmdline.helm.values import SHOWN_VALUES_VARIABLE
 from harness.addons.cmdline.helm.waiting import POLL_SECONDS, Strategy, Wait
 from harness.addons.lab.protocols import LabCluster, Sleep
 from harness.addons.lab.shell.interpreter import ProgramCall, Unknown
-from harness.cluster import kube_objects
+from harness.cluster import CENTRAL, ClusterView, kube_objects
+from harness.cluster.addresses import join_list
 from harness.cluster.other_containers import ADDRESS_VARIABLES
 from harness.procedures.steps import UpgradeChart
 
 START = "--continue=start"
 WAIT, ROLL_BACK, WAIT_FOR_ROLLBACK = "--continue=wait", "--continue=rollback", "--continue=wait-for-rollback"
 """The last argument with which ``programs/helm`` requests each part of an upgrade."""
+
+_NO_FIELD_CONFLICT = Assumption("assumes that Helm 4 finds no conflict with manual changes", "no Helm 4 conflict")
+_SERVER_SIDE_RELEASE = Assumption(
+    "assumes that Helm 4 installed the release with server-side apply", "server-side apply"
+)
+_CURRENT_REVISION = Assumption("assumes that a Helm rollback restores the current members", "last Helm revision")
+_STORED_REPLICA_COUNT = Assumption("assumes that the stored replicaCount matches the members", "stored replicaCount")
+_NO_RESTART = Assumption(f"assumes that {VERSION_COMPATIBILITY} is empty; pass a cluster file", "no restart by Helm")
 
 
 def is_read_only_request(description: str) -> bool:
@@ -48,6 +59,7 @@ class HelmRelease:
         self._last_upgrade: ChartUpgrade | None = None
         # The revision that a rollback restores does not include later changes with kubectl or ovnswap.
         self._stored_addresses = cluster.spec.addresses()[: cluster.spec.members]
+        self._stored_compatibility = cluster.spec.version_compatibility
         self._started: tuple[ChartUpgrade, tuple[str, ...]] | None = None
         """The upgrade that is in progress, and the addresses that it has set."""
 
@@ -75,7 +87,7 @@ class HelmRelease:
         return call.write_lines([part] if part else [])
 
     def _start(self, call: ProgramCall, arguments: Sequence[str], files: Mapping[str, bytes]) -> str:
-        """Rewrite the address lists and the replica count, and return the next part or "".
+        """Rewrite the address lists, the replica count and OVN_VERSION_COMPATIBILITY, and return the next part or "".
 
         Any other change is recorded as unsupported.
         """
@@ -89,16 +101,58 @@ class HelmRelease:
         view, has_tls = self._cluster.view(), self._cluster.spec.has_tls
         step = UpgradeChart(upgrade.addresses)
         addresses = step.find_addresses(view)
-        change = upgrade.describe_unsimulated(view, has_tls=has_tls)
+        change = upgrade.describe_unsimulated(view, has_tls=has_tls, installed_replicas=self._cluster.spec.members)
         if change := change or upgrade.describe_unsafe_rollback(addresses, self._stored_addresses):
             call.shell.record_unsupported(change)
-        self.assumptions = tuple(dict.fromkeys((*self.assumptions, *upgrade.list_assumptions(has_tls=has_tls))))
+        self.assumptions = tuple(dict.fromkeys((*self.assumptions, *self._list_assumptions(upgrade, view, addresses))))
         step.act(self._cluster, view)
+        if self._empties_compatibility(upgrade):
+            self._set_compatibility("")
         if upgrade.wait.strategy is Strategy.NONE:
-            self._last_upgrade, self._stored_addresses = upgrade, addresses
+            self._store_revision(upgrade, addresses)
             return ""
         self._started = upgrade, addresses
         return WAIT
+
+    def _list_assumptions(
+        self, upgrade: ChartUpgrade, view: ClusterView, addresses: tuple[str, ...]
+    ) -> Iterator[Assumption]:
+        """Yield the assumptions of ``upgrade``, which is about to set ``addresses`` on the cluster ``view``."""
+        spec = self._cluster.spec
+        yield from upgrade.list_assumptions(has_tls=spec.has_tls)
+        if upgrade.field_conflicts is FieldConflicts.OVERWRITTEN_OR_REJECTED:
+            yield _SERVER_SIDE_RELEASE
+        # Server-side apply reports a conflict only for a field whose value changes.
+        if upgrade.field_conflicts is FieldConflicts.POSSIBLE and _changes_lists_or_replicas(view, addresses):
+            yield _NO_FIELD_CONFLICT
+        if upgrade.relies_on_stored_replica_count(view.versions.kube_ovn):
+            yield _STORED_REPLICA_COUNT
+        if self._last_upgrade is not None:
+            return  # The procedure has created the last revision itself, so its content is known.
+        if upgrade.wait.rolls_back:
+            yield _CURRENT_REVISION
+        # Only a lab that is built from a real cluster knows about TLS. Other labs leave the variable empty by default.
+        is_assumed_empty = spec.has_tls is None and not spec.version_compatibility
+        restarts_anyway = tuple(view.node_ips) != addresses
+        if is_assumed_empty and self._empties_compatibility(upgrade) and not restarts_anyway:
+            yield _NO_RESTART
+
+    def _empties_compatibility(self, upgrade: ChartUpgrade) -> bool:
+        return upgrade.empties_version_compatibility(self._cluster.spec.versions.kube_ovn)
+
+    def _set_compatibility(self, value: str) -> None:
+        """Set OVN_VERSION_COMPATIBILITY in ovn-central. A new value restarts every member."""
+        with self._cluster.guard():
+            central = self._cluster.kube.deployments.get(CENTRAL)
+            # The lab omits an empty variable, so setting it to "" again would start a rollout that Helm does not start.
+            is_changed = central is not None and central.env.get(VERSION_COMPATIBILITY, "") != value
+        if is_changed:
+            self._cluster.set_env("deployment", CENTRAL, VERSION_COMPATIBILITY, value)
+
+    def _store_revision(self, upgrade: ChartUpgrade, addresses: tuple[str, ...]) -> None:
+        self._last_upgrade, self._stored_addresses = upgrade, addresses
+        if self._empties_compatibility(upgrade):
+            self._stored_compatibility = ""
 
     async def _continue(self, part: str) -> str:
         """Run ``part`` of the upgrade that is in progress, and return the next part or ""."""
@@ -107,13 +161,15 @@ class HelmRelease:
         upgrade, addresses = self._started
         if part == ROLL_BACK:
             UpgradeChart(self._stored_addresses).act(self._cluster, self._cluster.view())
+            if self._empties_compatibility(upgrade):
+                self._set_compatibility(self._stored_compatibility)
             return WAIT_FOR_ROLLBACK
         is_ready = await self._wait_until_ready(upgrade.wait)
         if part == WAIT_FOR_ROLLBACK:
             result = "has been rolled back" if is_ready else "its rollback has timed out too"
             raise _UpgradeFailed(f"the release timed out, and {result}")
         if is_ready:
-            self._last_upgrade, self._stored_addresses = upgrade, addresses
+            self._store_revision(upgrade, addresses)
             return ""
         if upgrade.wait.rolls_back:
             return ROLL_BACK
@@ -142,6 +198,17 @@ class HelmRelease:
                     if not wait.is_ready(kube_objects.parse_workload(kind, workload.item, ""), updated):
                         return False
         return True
+
+
+def _changes_lists_or_replicas(view: ClusterView, addresses: tuple[str, ...]) -> bool:
+    """Return whether a chart with the members ``addresses`` differs from the workloads in ``view``."""
+    listed = join_list(addresses)
+    for workload in view.workloads:
+        if any(workload.env.get(variable, listed) != listed for variable in ADDRESS_VARIABLES):
+            return True
+        if workload.name == CENTRAL and workload.replicas != len(addresses):
+            return True
+    return False
 
 
 def _unpack_files(data: bytes) -> Mapping[str, bytes]:
