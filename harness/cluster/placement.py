@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from harness.cluster import CENTRAL, ClusterView, Fact, Node
+from harness.cluster import CENTRAL, ClusterView, Fact, Node, chart_values
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -55,9 +55,9 @@ def dedicated_label_advice(view: ClusterView) -> str:
     """
     members = [word(node.name) for node in view.labelled() if node.address in view.node_ips]
     return (
-        f"switch {CENTRAL} to a dedicated label first: kubectl label node {' '.join(members)} {OWN_LABEL}; then set "
-        f"MASTER_NODES_LABEL (masterNodesLabels in chart v2) to {OWN_LABEL} in the values of Kube-OVN's chart, "
-        "because Argo CD and Flux would revert a direct patch"
+        f"switch {CENTRAL} to a dedicated label first: kubectl label node {' '.join(members)} {OWN_LABEL}; then make "
+        f"it the only label in the Helm value {chart_values.NODE_LABEL}, and keep all other values. "
+        "Argo CD and Flux would revert a direct patch"
     )
 
 

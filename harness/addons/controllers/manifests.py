@@ -37,7 +37,7 @@ def load_manifests(path: Path) -> list[Object]:
     if (path / "Chart.yaml").is_file():
         raise BadInput(
             f"{path} is a Helm chart, which must be rendered first",
-            todo=f"run helm template --include-crds {path} >all.yaml, then pass --manifests all.yaml",
+            todo="render it to a file with your values and its CRDs, then pass that file to --manifests",
         )
     manifest_files = (
         candidate

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from harness.cluster import DATABASES, ClusterView, Node, health
+from harness.cluster import DATABASES, ClusterView, Node, firewall, health
 from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.util.phrases import join_names
 
-MANUAL_CHECK = "check that the firewall of each member allows TCP ports 6641 and 6642"
+MANUAL_CHECK = f"check that the firewalls allow {firewall.describe_rules('each member')}"
 """The advice if the probes could not run."""
 
 
@@ -74,7 +74,7 @@ def _describe(view: ClusterView, host: str, failures: Sequence[PortProbe]) -> Po
         targets = join_names(dict.fromkeys(view.name_at(probe.target) for probe in failures))
         seen = f"clients on {name} ({host}) cannot connect to {ports} of {targets}: {failures[0].error}"
         why = "ovn-northd and the start script on this node must reach the leaders"
-    todo = f"allow TCP {ports} from and to all cluster nodes in the firewall of {name}"
+    todo = f"in the firewall of {name}, allow {firewall.describe_rules('that node')}"
     return PortProblem(host, seen, why, todo, tuple(failures))
 
 

@@ -18,6 +18,7 @@ from harness.cluster import (
     MemberStatus,
     Node,
     Pod,
+    firewall,
     health,
     nb_leader,
     placement,
@@ -118,7 +119,7 @@ def _leader_remediation(view: ClusterView, database: Database) -> str:
         return (
             "wait for the pending change to finish, then try again; ovnswap status shows which server it is waiting for"
         )
-    reach = f"check that the members can reach each other on port {database.raft_port}"
+    reach = f"check that the members can reach each other on {firewall.ALL_PORTS}"
     return f"wait ten seconds, then check the status again; if the problem persists, {reach}"
 
 
@@ -189,7 +190,7 @@ def _advise_on_unresponsive_member(view: ClusterView, database: Database, host: 
             "the server stopped responding only recently and may be restarting"
         )
     runs = pod is not None and pod.phase == "Running" and not pod.reason
-    reach = f"check that {view.name_at(host)} and the other members can reach each other on port {database.raft_port}"
+    reach = f"check that {view.name_at(host)} and the other members can reach each other on {firewall.ALL_PORTS}"
     preamble = f"its pod is running, so {reach}; if they can and the server is still unresponsive,"
     return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
 
@@ -200,7 +201,7 @@ def _advise_on_lagging_member(view: ClusterView, database: Database, host: str, 
     if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
         return ""  # Another server has replaced this one.
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
-    reach = f"check that {host} and the other members can reach each other on port {database.raft_port}"
+    reach = f"check that {host} and the other members can reach each other on {firewall.ALL_PORTS}"
     if elections > MAX_TERM_GAP:
         return f"{reach}; the server appears to be partitioned, because its term is {elections} ahead of the leader's"
     is_alone = answer.role == "candidate" or "disconnected" in answer.status

@@ -8,7 +8,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Node, NodeFiles, Pod, health
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Database,
+    Fact,
+    MemberStatus,
+    Node,
+    NodeFiles,
+    Pod,
+    firewall,
+    health,
+)
 from harness.cluster.addresses import host_of
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice_tags import Advice
@@ -118,8 +130,7 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
     remotes = joiner.status.remotes if joiner.status is not None else ()
     host = host_of(pair[1].address) if pair is not None else next(iter((*running, *map(host_of, remotes))), "")
     opened = f"timeout 5 bash -c {word(f'</dev/tcp/{host}/{database.raft_port} && echo open')}"
-    ports = " and ".join(str(each.raft_port) for each in DATABASES)
-    todo = f"allow TCP ports {ports} between {joiner.node} and the members in the firewalls, and it will join "
+    todo = f"in the firewalls, allow {firewall.describe_rules(joiner.node)}. The server then joins "
     todo += 'automatically. If the first command prints "open", the port is reachable, so check the log for '
     todo += "certificate errors"
     commands = (

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, firewall, health, nb_leader, rollout_order
 from harness.cluster.placement import is_reserved
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
 from harness.procedures import safety_rules, steps
@@ -213,8 +213,9 @@ def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Ite
     )
     members = ", ".join(f"{pod.node} is {pod.address}" for pod in remaining)
     problem = (
-        f"clients cannot connect to a member, so writes stop whenever it is elected ({members}) -> allow the TCP "
-        "ports that are reported as blocked in the firewall of that node, then run this command again"
+        f"clients cannot connect to a member, so writes stop whenever it is elected ({members}) -> in the firewall of "
+        f"the node that is reported as blocked, allow {firewall.describe_rules('that node')}, "
+        "then run this command again"
     )
     yield _test(safety_rules.CLIENT_PORTS, test, "check that clients can connect to the members", problem)
 

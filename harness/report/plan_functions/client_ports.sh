@@ -29,8 +29,9 @@ blocked_port() (
   node=$(pods | awk -F'|' -v ip="$ip" '$3 == ip { print $2; exit }')
   failed=$(echo "$results" | grep -F " to $ip port " | grep ': blocked' |
     head -n 1)
-  echo "CLIENT-PORTS: clients cannot connect to $node ($failed) -> allow TCP" \
-    'ports 6641 and 6642 between the members in the firewalls of both nodes'
+  echo "CLIENT-PORTS: clients cannot connect to $node ($failed) -> in the" \
+    'firewalls of both nodes, allow TCP ports 6641 and 6642 from and to all' \
+    'cluster nodes, and ports 6643 and 6644 between the members'
 )
 
 # check_client_ports [IP...]: fail if a port stays blocked, ignoring the IPs.

@@ -23,7 +23,8 @@ SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 A, B, C, D = SPEC.node_names()
 OPTIONS = ("--yes", "--no-write-probe")
 CHANGES = {"replace": ("replace", B, "--with", D), "add": ("add", D)}
-FIREWALLS = {"client": (FAULTS["clients-only"], (6641, 6642)), "raft": (FAULTS["raft-ports"], (6643, 6644))}
+FIREWALLS = {"client": FAULTS["clients-only"], "raft": FAULTS["raft-ports"]}
+PORTS = (6641, 6642, 6643, 6644)
 
 
 @pytest.fixture
@@ -64,17 +65,16 @@ def verify(operators):
 @pytest.mark.parametrize("firewall", FIREWALLS)
 @pytest.mark.parametrize("verb", CHANGES)
 def test_change_stops_with_old_members_serving_and_advice_works(lab, operators, verb, firewall, advice):
-    kinds, ports = FIREWALLS[firewall]
-    block(lab, D, kinds)
+    block(lab, D, FIREWALLS[firewall])
     if firewall == "client":
         lab.choose_leader(D)  # The new node wins its first election.
     result = operators.type("apply", *CHANGES[verb], *OPTIONS)
     assert result.exit_code == ExitCode.NEEDS_ATTENTION
-    assert mentions(error_message(result), D, *ports)
+    assert mentions(error_message(result), D, *PORTS)
     assert "firewall" in error_message(result)
     assert {A, B, C} <= list_members(lab)
     assert accepts_writes(lab)
-    assert mentions(labeled(operators.type("status").stdout, "first")[0], D, *ports)
+    assert mentions(labeled(operators.type("status").stdout, "first")[0], D, *PORTS)
 
     if advice == "resume":
         pods = {pod.name for pod in lab.view().pods}

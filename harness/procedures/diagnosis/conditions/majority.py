@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Pod, Report, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Pod, Report, firewall, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
@@ -350,8 +350,8 @@ def detect_no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
             # Joining servers cannot elect a leader.
             elects = view.leader(database) is None and health.members(view, database)
             stays = (
-                "if there is still no leader, check that the members are running and can reach each other on port "
-                f"{database.raft_port}"
+                "if there is still no leader, check that the members are running and can reach each other on "
+                f"{firewall.ALL_PORTS}"
             )
             todo = f"wait ten seconds for an election, then check the status again; {stays}" if elects else check.todo
             evidence = tuple(
@@ -394,7 +394,7 @@ def detect_missing_connection(view: ClusterView, files: Files) -> Iterator[Check
                     f"the {database} servers on {names} cannot connect to each other",
                     f"they cannot vote for each other, so {database} may lose quorum if its leader restarts",
                     "if one of them has just started, wait ten seconds; "
-                    f"otherwise allow traffic between {hosts[0]} and {hosts[1]} on port {database.raft_port}",
+                    f"otherwise allow traffic between {hosts[0]} and {hosts[1]} on {firewall.ALL_PORTS}",
                     evidence=tuple(
                         f"{database} status of {view.name_at(source.address)}: Connections: (->{target.nickname})"
                         for source, target in ((first, second), (second, first))

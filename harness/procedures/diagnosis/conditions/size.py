@@ -6,7 +6,7 @@ import json
 import math
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, northd_probe, saved_fields
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, chart_values, health, northd_probe, saved_fields
 from harness.cluster.costs import cluster_costs, peak_memory_mib
 from harness.cluster.election_timer import expected_pause, next_timer_ms, saved_timer_ms, suggested_timer_ms
 from harness.cluster.preflight import Check
@@ -80,12 +80,15 @@ def detect_low_memory_limit(view: ClusterView, files: Files) -> Iterator[Check]:
     if sizes is None or limit is None or (peak_mib := peak_memory_mib(sizes)) * MIB <= limit:
         return
     target = f"{math.ceil(peak_mib * MEMORY_MARGIN / 1024)}Gi"
-    todo = f"raise the limit to {target}, also in your Helm values or manifests; this restarts every {CENTRAL} pod"
+    todo = f"raise the limit to {target}; this restarts every {CENTRAL} pod"
     can_restart = _can_restart_pods(view)
+    if not can_restart:
+        todo += ", so wait until the cluster has at least three members and all are healthy"
+    helm_advice = chart_values.describe_setting(chart_values.MEMORY_LIMIT, target)
     yield Observation(
         f"with {sizes}, {CENTRAL} is expected to need {peak_mib} MiB of memory, but its limit is {limit // MIB} MiB",
         "the kernel may kill the leader while a restarted pod downloads the databases",
-        todo if can_restart else f"{todo}, so wait until the cluster has at least three members and all are healthy",
+        f"{todo}. Also raise it in your manifests. With Helm, {helm_advice}",
         commands=_raise_memory_limit(view, target) if can_restart else (),
         evidence=(f"the sizes of the database files, and resources.limits.memory of the {CENTRAL} pods",),
     )
@@ -123,12 +126,13 @@ def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check
     target_ms = max(SUGGESTED_PROBE_MS, round(seconds) * 2000)
     basis = " if its probe interval has the default value" if view.northd_probe_ms is None else ""
     command = f"ovn-nbctl --no-leader-only set {northd_probe.OPTION}={target_ms}"
+    helm_advice = chart_values.describe_setting(chart_values.NORTHD_PROBE_INTERVAL, target_ms)
     yield Observation(
         f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to need {seconds:.1f} s to "
         f"reply to a new ovn-northd, which disconnects after {2 * interval_ms / 1000:g} s{basis}",
         "after a pod restart, ovn-northd can retry forever and keep the leader busy, so that changes do not reach sb",
         f"raise the probe interval in nb, which restarts nothing; also set OVN_NORTHD_PROBE_INTERVAL to {target_ms} "
-        "in your Helm values or manifests, or a restart of the whole cluster reverts it",
+        f"in your manifests, or a restart of the whole cluster reverts it. With Helm, {helm_advice}",
         commands=(advice_commands.in_pod(view, leader[0], command),),
         evidence=(f"the size of {database.file}, and options:northd_probe_interval in NB_Global",),
     )

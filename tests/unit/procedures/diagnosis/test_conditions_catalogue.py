@@ -138,7 +138,7 @@ def test_quorum_advice_names_only_member_that_still_has_data() -> None:
 def test_advice_for_isolated_candidate_suggests_waiting_only_if_term_is_low(term: int, elections: list[int]) -> None:
     cluster = healthy(3).tell(NB, C, role="candidate", leader="unknown", term=term)
     [check] = diagnose(cluster.view())
-    assert numbers_in(check.todo) == [6643, *elections]
+    assert numbers_in(check.todo) == [6641, 6642, 6643, 6644, *elections]
     assert mentions(check.todo.lower(), "wait") == (not elections)
     assert mentions(check.todo, "172.18.0.5", 6643)
 
