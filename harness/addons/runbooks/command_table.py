@@ -183,7 +183,8 @@ COMMAND_FORMS: tuple[CommandForm, ...] = (
     ),
     CommandForm(
         "chart",
-        r"helm upgrade kube-ovn kubeovn/kube-ovn --set 'MASTER_NODES=172.18.0.3\,172.18.0.4'",
+        r"helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system --reuse-values "
+        r"--set 'MASTER_NODES=172.18.0.3\,172.18.0.4'",
         r"helm upgrade .*kube-?ovn.*",  # This only finds mentions in prose. _parse_helm_command parses commands.
     ),
     CommandForm(

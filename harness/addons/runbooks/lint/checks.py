@@ -408,9 +408,11 @@ def check_kick_before_node_deletion(context: LintContext) -> LintProblems:
 
 def check_chart_upgrade_order(context: LintContext) -> LintProblems:
     charts = [line for _, line, _ in context.find_steps(steps.UpgradeChart)]
-    lists = [at for at, line, _ in context.node_ips_changes() if line not in charts]
-    for at, line, _ in context.find_steps(steps.UpgradeChart):
-        if any(before < at for before in lists):
+    changes = [(at, step) for at, line, step in context.node_ips_changes() if line not in charts]
+    for at, line, upgrade in context.find_steps(steps.UpgradeChart):
+        earlier_lists = [step.addresses for before, step in changes if before < at]
+        # An upgrade that passes the same list only stores it in the release, which is needed after every change.
+        if earlier_lists and upgrade.addresses != earlier_lists[-1]:
             yield line, "the chart is upgraded after NODE_IPS was set manually"
 
 

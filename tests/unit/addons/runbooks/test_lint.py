@@ -145,6 +145,14 @@ def test_lint_reports_mistake_in_removal(rule: str, text: str, line: int) -> Non
     assert lines == [line]
 
 
+@pytest.mark.parametrize(("hosts", "is_reported"), [("3467", False), ("34567", True), ("7643", True)])
+def test_chart_upgrade_after_removal_is_reported_only_if_list_differs(hosts: str, is_reported: bool) -> None:
+    members = "\\,".join(f"172.18.0.{host}" for host in hosts)
+    upgrade = f"helm upgrade kube-ovn kubeovn/kube-ovn --reuse-values --set 'MASTER_NODES={members}'"
+    findings = lint_text(REMOVAL.replace("ssh", f"{upgrade}\nssh"), healthy(5, 1).view(), C)
+    assert ("CHART-LATER" in {finding.rule for finding in findings}) == is_reported
+
+
 ADDITION_MISTAKES = [
     ("ADD-HEALTH", drop_lines(ADD_RUNBOOK, "nb status"), 6),
     (
