@@ -11,8 +11,10 @@ import click
 
 from harness.cli.embedded_commands import find_commands
 from harness.cli.options.values import ClusterOptions
+from harness.cluster.helm_upgrade import CONTEXT_OPTION
 from harness.cluster.preflight import Check
 from harness.util.quoting import quote_path, word
+from harness.util.tagged_text import keep_tags
 
 _CLUSTER_ARGUMENTS_KEY = "harness.same_cluster"
 """The key in click's ``Context.meta`` for the current command's :class:`ClusterArguments`."""
@@ -25,12 +27,14 @@ class ClusterArguments:
     """The command-line arguments that select a cluster, for each kind of command.
 
     ``for_read_commands`` is for commands that read or plan, and ``for_apply`` is for ``ovnswap apply``.
-    ``for_run_commands`` is for commands that manage runs on a real cluster, such as ``resume``.
+    ``for_run_commands`` is for commands that manage runs on a real cluster, such as ``resume``. ``for_helm`` has
+    Helm's options, and is empty if the context is unknown.
     """
 
     for_read_commands: Sequence[str] = ()
     for_apply: Sequence[str] = ()
     for_run_commands: Sequence[str] = ()
+    for_helm: Sequence[str] = ()
 
     def arguments_for(self, command: str) -> Sequence[str]:
         """Return the arguments that select this cluster for the subcommand ``command``."""
@@ -50,7 +54,15 @@ def real_cluster_arguments(options: ClusterOptions) -> ClusterArguments:
     flags = [(flag, value) for flag, value in values.items() if value]
     run_arguments = [word for flag, value in flags if not is_in_environment(flag, value) for word in (flag, value)]
     read_arguments = [*([] if is_in_environment("--backend", "kube") else ["--backend", "kube"]), *run_arguments]
-    return ClusterArguments(read_arguments, read_arguments, run_arguments)
+    return ClusterArguments(read_arguments, read_arguments, run_arguments, for_helm=_list_helm_arguments(options))
+
+
+def _list_helm_arguments(options: ClusterOptions) -> list[str]:
+    # The current context may be another one by the time that the operator runs Helm, so only a named one counts.
+    if not options.kube_context:
+        return []
+    kubeconfig = ["--kubeconfig", str(options.kubeconfig)] if options.kubeconfig else []
+    return ["--kube-context", options.kube_context, *kubeconfig]
 
 
 def set_current_cluster(cluster: ClusterArguments) -> None:
@@ -80,6 +92,8 @@ def add_cluster_arguments(text: str) -> str:
 
     Calling it again on the result changes nothing. Use :func:`suggest` if the arguments are known.
     """
+    if CONTEXT_OPTION in text and (helm_arguments := _current_cluster_arguments().for_helm):
+        text = keep_tags(text.replace(CONTEXT_OPTION, " ".join(map(word, helm_arguments))), text)
     if "ovnswap " not in text:
         return text
     parts, position = list[str](), 0

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from harness.cluster.addresses import split_list
+from harness.cluster.helm_upgrade import CONTEXT_OPTION, InstalledChart, format_upgrade
 from harness.cluster.view import Workload
-from harness.util.quoting import word
 
 ARGO, FLUX, HELM = "Argo CD", "Flux", "Helm"
 
@@ -29,11 +30,8 @@ _INSTANCE_LABEL = "app.kubernetes.io/instance"
 """The tracking label of Argo CD before version 3. Kube-OVN's charts do not set it."""
 
 _SUSPEND_ADVICE = {
-    ARGO: (
-        "disable automatic sync in Argo CD (argocd app set APP --sync-policy none), "
-        "also in any parent app or ApplicationSet"
-    ),
-    FLUX: "suspend the Flux HelmRelease or Kustomization (flux suspend helmrelease NAME -n NAMESPACE)",
+    ARGO: "disable automatic sync of the Argo CD application, also in any parent application or ApplicationSet",
+    FLUX: "set spec.suspend to true in the Flux HelmRelease or Kustomization, also in any parent Kustomization",
 }
 
 
@@ -82,22 +80,13 @@ def revert_prevention_advice(workload: Workload, addresses: str) -> str:
     replica and no addresses.
     """
     by = workload.managed_by
-    values = f"set MASTER_NODES (masterNodes in chart v2) to {addresses} in the values of Kube-OVN's chart"
     if by in _SUSPEND_ADVICE:
         return (
-            f"{by} would revert this change during the run. Before the run, "
-            f"{_SUSPEND_ADVICE[by]}. Afterwards, {values}, "
+            f"{by} would revert this change during the run. Before the run, {_SUSPEND_ADVICE[by]}. Afterwards, set "
+            f"MASTER_NODES (masterNodes in chart v2) to {addresses} in the values of Kube-OVN's chart, "
             f"then re-enable {by}"
         )
     if by != HELM:
         return ""
-    # Helm splits a --set value at unescaped commas. Each option is one word, so that line wrapping cannot split it.
-    chart_v1 = word("MASTER_NODES=" + addresses.replace(",", "\\,"))
-    chart_v2 = word(f"masterNodes={{{addresses}}}")
-    return (
-        f"Helm manages Kube-OVN. Add --set={chart_v1} (chart v1) or --set={chart_v2} (chart v2) to the next helm "
-        "upgrade, or save this list in your values, and update it after every later change. If your values contain "
-        "the old list, an upgrade restores it. If they contain no list (the default), an upgrade rebuilds it from the "
-        "node labels, and restarts ovn-central if the order differs. With Helm 4, also add --force-conflicts, because "
-        "kubectl has changed these fields"
-    )
+    installed = InstalledChart(workload.helm.release_name, workload.helm.release_namespace, version=workload.release)
+    return f"right after the change, run: {format_upgrade(installed, split_list(addresses))} {CONTEXT_OPTION}"

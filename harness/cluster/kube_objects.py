@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Any
 
 from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, saved_fields, workload_settings
+from harness.cluster.helm_annotations import read_helm_annotations
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.logs.pod_messages import find_pod_messages
 from harness.cluster.other_containers import read_other_addresses
@@ -175,6 +176,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         container=str(main["name"]),
         other_addresses=read_other_addresses(spec["template"]["spec"], main["name"]),
         is_status_current=status.get("observedGeneration", -1) >= item["metadata"].get("generation", 0),
+        helm=read_helm_annotations(item["metadata"]),
     )
 
 

@@ -15,6 +15,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_source import FileSource
+from harness.cluster.helm_annotations import HelmAnnotations
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
 from harness.cluster.logs.lines import Message
@@ -332,6 +333,7 @@ class Workload:
         other_addresses: NODE_IPS and OVN_DB_IPS in the template's other containers, or None if the input does not show
           them.
         is_status_current: Whether the pod counts are known to describe the current template.
+        helm: The Helm release that the object's annotations name.
     """
 
     kind: str
@@ -359,6 +361,7 @@ class Workload:
     container: str = field(default="", repr=False, compare=False)
     other_addresses: OtherAddresses | None = field(default=None, repr=False, compare=False)
     is_status_current: bool = field(default=False, repr=False, compare=False)
+    helm: HelmAnnotations = field(default=HelmAnnotations(), repr=False, compare=False)
 
     @property
     def ref(self) -> str:

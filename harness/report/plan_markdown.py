@@ -30,6 +30,7 @@ from harness.report.plan_markers import plan_marker, step_marker
 from harness.report.switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.text import check_lines
 from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
+from harness.report.wrapping import HELM_COMMAND
 from harness.runner.runner import can_roll_back, procedure_option
 from harness.util.quoting import clean
 
@@ -78,8 +79,11 @@ def render_runbook(
 
 
 def _format_note(note: str) -> str:
-    """Escape ``note``. Words with a backslash become code, because Markdown would drop it from Helm's option."""
-    return " ".join(inline_code(part) if "\\," in part else part for part in escape_prose(note).split(" "))
+    """Escape ``note``. A final Helm command becomes code, because Markdown would drop its backslashes."""
+    match = HELM_COMMAND.search(note)
+    if match is None:
+        return escape_prose(note)
+    return f"{escape_prose(note[: match.start()])} {inline_code(clean(note[match.start() :]))}"
 
 
 def _safety_section(plan: Plan) -> list[str]:

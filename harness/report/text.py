@@ -373,5 +373,5 @@ def format_checklist(
         )
         lines += [f"{'':<5}{line}" for line in (*_evidence_lines(check), *_remediation_steps(check)) if is_detailed]
     if tasks := select_notes(notes, *NoteTiming):
-        lines += ["", *(f"note:    {clean(task)}" for task in tasks)]
+        lines += ["", *(f"note:    {told(clean(task))}" for task in tasks)]
     return "\n".join(lines)

@@ -16,7 +16,11 @@ _SUBCOMMANDS = (
 )
 """The subcommands of ovnswap. They distinguish a command from a sentence such as "ovnswap cannot read the file"."""
 
+HELM_COMMAND = re.compile(r"\bhelm upgrade \S+ \S+/.*--reuse-values .*")
+"""Matches the Helm command at the end of a note. Its first half alone would restore the earlier members."""
+
 _COMMAND = re.compile(
+    rf"{HELM_COMMAND.pattern}|"
     r"\bfor \w+ in [^;]+; do [^;]+; done\b|"
     rf"`[^`]+`|\b(?:kubectl|ovnswap(?= (?:-|(?:{_SUBCOMMANDS})\b))|ovn-appctl|ovsdb-tool) .+?"
     r"(?=; |, |\.? \(|\. |\)(?:$|[ ;,.]|: for )|\.?$)"

@@ -6,15 +6,17 @@ cluster. A tool that the Deployment's metadata identifies only adds its own comm
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Workload, gitops
 from harness.cluster.addresses import join_list
 from harness.cluster.backups.restore_records import find_unfinished_restore
+from harness.cluster.helm_upgrade import find_installed_chart
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.procedures import steps
+from harness.procedures.notes.helm import describe_helm_upgrade
 from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.notes.unrepaired import describe_unrepaired_rows
 from harness.procedures.plan import Plan
@@ -24,14 +26,25 @@ from harness.util.tagged_text import has_tag, tag
 
 _MANUAL = "docs/how-to/change-a-node.md#update-the-installer"
 _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS)
+_STORED_ADVICE_PREFIXES = ("Helm manages Kube-OVN", "Argo CD would revert this change", "Flux would revert this change")
+"""The first words of the untagged notes in plans that were saved before 0.8.0. Their advice for Helm is harmful."""
+_FLUX_ROLLBACK = (
+    "if an upgrade fails, Flux can roll the release back to a revision with the earlier member list. Until one upgrade "
+    "with the current list has succeeded, set spec.upgrade.remediation.retries to 0 and remediateLastFailure to false "
+    "in the HelmRelease"
+)
 
 
 def add_installer_notes(view: ClusterView, plan: Plan) -> Plan:
     """Return ``plan`` with the notes for its steps, instead of those that it has from another plan or view."""
     derived = (*_derive_notes(view, plan), *describe_unrepaired_rows(view, plan))
-    # The plans of earlier releases have some of these notes without a tag.
-    kept = tuple(note for note in plan.notes if not has_tag(note, *NoteTiming) and note not in derived)
+    kept = tuple(note for note in plan.notes if not _is_installer_note(note, derived))
     return replace(plan, notes=(*kept, *derived))
+
+
+def _is_installer_note(note: str, derived: tuple[str, ...]) -> bool:
+    # The plans of earlier releases have some of these notes without a tag.
+    return has_tag(note, *NoteTiming) or note in derived or note.startswith(_STORED_ADVICE_PREFIXES)
 
 
 def describe_finished_run(view: ClusterView, record: RunRecord) -> list[str]:
@@ -39,7 +52,7 @@ def describe_finished_run(view: ClusterView, record: RunRecord) -> list[str]:
     central = view.workload(CENTRAL)
     if central is None or not _affects_installer(record):
         return []
-    return select_notes(_describe_members(central, view.node_ips, _describe_risk((), ())), NoteTiming.AFTER)
+    return list(_describe_members(view, central, view.node_ips, risk=_describe_risk((), ()), planned=()))
 
 
 def find_tool_to_suspend(view: ClusterView, notes: tuple[str, ...]) -> str:
@@ -65,7 +78,7 @@ def _derive_notes(view: ClusterView, plan: Plan) -> Iterator[str]:
         yield tag(gitops.revert_prevention_advice(central, join_list(members)), NoteTiming.BEFORE)
     if removed and view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
         yield tag(_warn_about_remote_clients(removed), NoteTiming.BEFORE)
-    yield from _describe_members(central, members, _describe_risk(removed, added))
+    yield from _describe_members(view, central, members, risk=_describe_risk(removed, added), planned=plan.steps)
 
 
 def _read_listed_members(step: steps.Step) -> tuple[str, ...]:
@@ -156,7 +169,9 @@ def _describe_risk(removed: tuple[str, ...], added: tuple[str, ...]) -> str:
     return f"Any other list restarts {CENTRAL}, and a node without data can bootstrap a second, empty cluster"
 
 
-def _describe_members(central: Workload, members: tuple[str, ...], risk: str) -> Iterator[str]:
+def _describe_members(
+    view: ClusterView, central: Workload, members: tuple[str, ...], *, risk: str, planned: Sequence[steps.Step]
+) -> Iterator[str]:
     """Yield the notes that give the final list, the place where it belongs, and the ``risk`` of an outdated one."""
     if not members:
         return
@@ -173,4 +188,8 @@ def _describe_members(central: Workload, members: tuple[str, ...], risk: str) ->
         )
     yield tag(f"{task}. {risk}. For the setting, see {_MANUAL}", NoteTiming.AFTER)
     if central.managed_by == gitops.HELM:
-        yield tag(gitops.revert_prevention_advice(central, addresses), NoteTiming.AFTER)
+        yield from (tag(note, NoteTiming.AFTER) for note in describe_helm_upgrade(view, members, planned))
+    elif _syncs_continuously(central) and find_installed_chart(view).may_need_replica_count:
+        yield tag(f"up to v1.12, the chart also needs the value replicaCount: {len(members)}", NoteTiming.AFTER)
+    if central.managed_by == gitops.FLUX:
+        yield tag(_FLUX_ROLLBACK, NoteTiming.AFTER)

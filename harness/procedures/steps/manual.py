@@ -13,6 +13,7 @@ from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, ServerEnt
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
+from harness.cluster.helm_upgrade import CHART_V1, find_installed_chart, format_upgrade
 from harness.errors import StepFailed
 from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
 from harness.procedures.steps import command_lines, rollout_forecast
@@ -21,7 +22,6 @@ from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentK
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 
-_CHART_V2_LABEL = "app.kubernetes.io/part-of"
 """A pod label that only the chart kube-ovn-v2 sets."""
 POD_DELETION_TIMEOUT = 120.0
 """The timeout, in seconds on the executor's clock, for a deleted pod to disappear. kubectl also waits for this."""
@@ -230,14 +230,18 @@ class UpgradeChart(Step):
     done = "you have checked the new NODE_IPS, OVN_DB_IPS and replica count"
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
-        is_chart_v2 = any(_CHART_V2_LABEL in pod.labels for pod in view.pods_of(CENTRAL))
-        chart, key = ("kube-ovn-v2", "masterNodes") if is_chart_v2 else ("kube-ovn", "MASTER_NODES")
-        # Without these options, Helm would select the newest chart and reset every other value, including TLS.
-        version = word(view.versions.kube_ovn) if view.versions.kube_ovn else '"${CHART_VERSION:?see helm list}"'
-        options = f"-n {word(view.namespace)} --version {version} --reuse-values"
-        # An empty value removes a stored list, so that the chart uses the labeled nodes.
-        members = word(f"{key}=" + "\\,".join(self.addresses))
-        return (f"helm upgrade kube-ovn kubeovn/{chart} {options} --set {members}",)
+        found = find_installed_chart(view)
+        # An export runs this command in the middle of a plan, so it uses the defaults instead of unset variables.
+        installed = replace(
+            found,
+            release_name=found.release_name or "kube-ovn",
+            release_namespace=found.release_namespace or view.namespace,
+            chart=found.chart or CHART_V1,
+        )
+        command = format_upgrade(installed, self.addresses)
+        if installed.may_need_replica_count and not self.addresses:
+            command += f" --set replicaCount={len(view.labelled())}"
+        return (command,)
 
     def find_addresses(self, view: ClusterView) -> tuple[str, ...]:
         """Return the member list that the chart renders for the cluster ``view``."""

@@ -198,10 +198,10 @@ def test_remove_is_refused_if_remaining_member_is_on_cordoned_node(printed: Call
 @pytest.mark.parametrize(
     ("metadata", "expected"),
     [
-        ({"annotations": {"argocd.argoproj.io/tracking-id": "net:apps/Deployment:net/x"}}, "argocd app set"),
-        ({"labels": {"app.kubernetes.io/instance": "net"}}, "argocd app set"),
-        ({"labels": {"helm.toolkit.fluxcd.io/name": "x", "app.kubernetes.io/managed-by": "Helm"}}, "flux suspend"),
-        ({"labels": {"app.kubernetes.io/managed-by": "Helm"}}, "--force-conflicts"),
+        ({"annotations": {"argocd.argoproj.io/tracking-id": "net:apps/Deployment:net/x"}}, "Argo CD"),
+        ({"labels": {"app.kubernetes.io/instance": "net"}}, "Argo CD"),
+        ({"labels": {"helm.toolkit.fluxcd.io/name": "x", "app.kubernetes.io/managed-by": "Helm"}}, "spec.suspend"),
+        ({"labels": {"app.kubernetes.io/managed-by": "Helm"}}, "--reuse-values"),
     ],
 )
 def test_plan_note_names_tool_that_manages_deployment(
@@ -210,4 +210,4 @@ def test_plan_note_names_tool_that_manages_deployment(
     plan = guarded.remove(
         read_cluster([Text("a", printed(lambda objects: find_central(objects)["metadata"].update(metadata)))]).view, B
     )
-    assert any(expected in note and "10.9.0.11,10.9.0.13" in note for note in plan.notes)
+    assert any(expected in note and "10.9.0.11,10.9.0.13" in note.replace("\\", "") for note in plan.notes)

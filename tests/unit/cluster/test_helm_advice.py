@@ -1,20 +1,160 @@
-"""The Helm options in a plan's note can be copied into a shell."""
+"""The Helm command in a plan's notes names the cluster's release, and can be copied into a shell."""
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
+import subprocess
+from dataclasses import replace
+
+import pytest
 
 from harness.cluster import CENTRAL, gitops
-from harness.report.wrapping import wrap_text
-from tests.support.views import healthy
+from harness.cluster.helm_annotations import HelmAnnotations, read_helm_annotations
+from harness.procedures import guarded
+from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.plan import load
+from harness.report.plan_markdown import render_runbook
+from harness.report.plan_script import render_script
+from harness.report.wrapping import wrap_if_prose, wrap_text
+from tests.support.views import healthy, names_of
+
+A, B, C, D = names_of(4)
+LIST = "172.18.0.3,172.18.0.4,172.18.0.6"
+V1_LIST, V2_LIST = "MASTER_NODES=" + LIST.replace(",", "\\,"), f"masterNodes={{{LIST}}}"
+OWNER = HelmAnnotations("overlay", "releases")
 
 
-def test_set_options_have_helm_syntax_and_survive_line_wrapping() -> None:
-    central = healthy(3, 1).put_workload(CENTRAL, managed_by=gitops.HELM).view().workload(CENTRAL)
-    lines = wrap_text(gitops.revert_prevention_advice(central, "10.0.0.1,10.0.0.2,fd00::3"), width=30)
-    options = [shlex.split(option) for line in lines for option in re.findall(r"--set\S*", line)]
-    assert options == [
-        [r"--set=MASTER_NODES=10.0.0.1\,10.0.0.2\,fd00::3"],
-        ["--set=masterNodes={10.0.0.1,10.0.0.2,fd00::3}"],
+def create_view(release="v1.16.2", *, chart="", tool=gitops.HELM, owner=OWNER, **central):
+    """Return a view. ``chart`` is v2 for the labels of that chart, or else the annotation of ovs-ovn."""
+    cluster = healthy(3, 1).put_workload(CENTRAL, managed_by=tool, helm=owner, **central)
+    cluster.put_workload("ovs-ovn", helm=read_helm_annotations({"annotations": {"chart-version": chart}}))
+    view = cluster.view()
+    labels = {"app.kubernetes.io/part-of": "kube-ovn"} if chart == "v2" else {}
+    pods = tuple(replace(pod, labels={**pod.labels, **labels}) for pod in view.pods)
+    return replace(view, pods=pods, versions=replace(view.versions, kube_ovn=release))
+
+
+def find_command(text):
+    (command,) = set(re.findall(r"helm upgrade [^`\n]*", text))
+    return command
+
+
+def run_command(command, **variables):
+    """Return the arguments that a shell passes to Helm, or None if it does not start Helm."""
+    script = f'helm() {{ printf "%s\\n" "$@"; }}; {command}'
+    result = subprocess.run(["/bin/sh", "-c", script], env=variables, capture_output=True, text=True, check=False)
+    return result.stdout.splitlines() or None
+
+
+def list_notes(view, **options):
+    return select_notes(guarded.replace(view, C, D, guarded.PlanOptions(**options)).notes, NoteTiming.AFTER)
+
+
+@pytest.mark.parametrize(
+    ("release", "annotation", "chart", "version", "assignments"),
+    [
+        ("v1.16.2", "kube-ovn-v1.16.2", "kube-ovn", "v1.16.2", [V1_LIST]),
+        ("v1.16.2", "kube-ovn-v1.15.24", "kube-ovn", "v1.15.24", [V1_LIST]),
+        ("v1.16.2", "v2", "kube-ovn-v2", "v1.16.2", [V2_LIST]),
+        ("v1.13.15", "", "kube-ovn", "v1.13.15", [V1_LIST]),
+        ("v1.12.35", "", "kube-ovn", "v1.12.35", [V1_LIST, "replicaCount=3"]),
+    ],
+)
+def test_command_names_installed_release(release, annotation, chart, version, assignments):
+    command = find_command(list_notes(create_view(release, chart=annotation))[-1])
+    values = [word for assignment in assignments for word in ("--set", assignment)]
+    assert run_command(command, CONTEXT="east") == [
+        *("upgrade", "overlay", f"kubeovn/{chart}", "-n", "releases", "--version", version, "--reuse-values"),
+        *(*values, "--kube-context", "east"),
     ]
+
+
+def test_command_does_not_run_until_every_unknown_part_is_set():
+    notes = list_notes(create_view("", owner=HelmAnnotations()))
+    variables = {"RELEASE": "r", "RELEASE_NAMESPACE": "n", "CHART": "c", "CHART_VERSION": "1", "CONTEXT": "east"}
+    command = find_command(notes[-1])
+    for missing in variables:
+        assert run_command(command, **{name: value for name, value in variables.items() if name != missing}) is None
+        assert missing == "CONTEXT" or re.search(rf"\b{missing}\b", notes[-2])
+    assert {V1_LIST, V2_LIST, "replicaCount=3", "kubeovn/c"} <= set(run_command(command, **variables))
+
+
+@pytest.mark.parametrize("text", ["--post-renderer=x", "a b", "$(id)", "a\nb", ""])
+def test_invalid_annotations_are_unknown(text):
+    keys = ("meta.helm.sh/release-name", "meta.helm.sh/release-namespace")
+    annotations = {**dict.fromkeys(keys, text), "chart-version": f"kube-ovn-{text}"}
+    assert read_helm_annotations({"annotations": annotations}) == HelmAnnotations()
+
+
+@pytest.mark.parametrize(
+    ("release", "chart", "is_set", "is_named"),
+    [
+        ("v1.16.2", "kube-ovn-v1.16.2", True, True),
+        ("v1.16.2", "kube-ovn-v1.16.2", None, True),
+        ("v1.16.2", "kube-ovn-v1.16.2", False, False),
+        ("v1.15.4", "v2", True, True),
+        ("v1.15.5", "v2", True, False),
+    ],
+)
+def test_notes_name_restart_if_chart_empties_version_compatibility(release, chart, is_set, is_named):
+    notes = list_notes(create_view(release, chart=chart, sets_version_compatibility=is_set))
+    assert any("OVN_VERSION_COMPATIBILITY" in note for note in notes) == is_named
+
+
+@pytest.mark.parametrize("is_deferred", [True, False])
+def test_notes_name_restart_of_ovs_ovn_only_if_it_was_deferred(is_deferred):
+    notes = list_notes(create_view(), defer_ovs_restart=is_deferred)
+    assert any("ovs-ovn" in note for note in notes) == is_deferred
+
+
+@pytest.mark.parametrize("has_dpdk", [True, False])
+def test_notes_name_restart_of_dpdk_daemonset(has_dpdk):
+    view = create_view()
+    if has_dpdk:
+        dpdk = replace(view.workload("ovs-ovn"), name="ovs-ovn-dpdk", app="ovs-dpdk", env={})
+        view = replace(view, workloads=(*view.workloads, dpdk))
+    assert any("ovs-ovn-dpdk" in note for note in list_notes(view)) == has_dpdk
+
+
+@pytest.mark.parametrize("tool", [gitops.ARGO, gitops.FLUX])
+@pytest.mark.parametrize("release", ["v1.12.35", "v1.13.15"])
+def test_sync_tool_gets_settings_instead_of_command(tool, release):
+    text = " ".join(list_notes(create_view(release, tool=tool)))
+    assert "helm upgrade" not in text
+    assert ("remediateLastFailure" in text) == (tool == gitops.FLUX)
+    assert ("replicaCount: 3" in text) == (release == "v1.12.35")
+
+
+def test_exports_and_wrapped_output_have_same_command_on_one_line():
+    view = create_view(chart="kube-ovn-v1.16.2")
+    plan = guarded.replace(view, C, D)
+    command = find_command(plan.notes[-1])
+    script = render_script(plan, plan.forecast(view), view)
+    messages = [shlex.split(line)[1] for line in script.splitlines() if line.startswith("  say ") and "helm" in line]
+    texts = [
+        script.partition("# digest:")[0],
+        "\n".join(messages),
+        render_runbook(plan, plan.forecast(view), view),
+        "\n".join(wrap_text(plan.notes[-1], width=30)),
+        "\n".join(wrap_if_prose(f"next:    {plan.notes[-1]}")),
+    ]
+    assert [find_command(text) for text in texts] == [command] * len(texts)
+
+
+@pytest.mark.parametrize("start", ["Helm manages Kube-OVN: set", "Helm manages Kube-OVN. Add"])
+def test_saved_plan_loses_earlier_helm_advice(start):
+    view = create_view()
+    plan = guarded.replace(view, C, D)
+    data = plan.as_dict()
+    data["notes"] = [plan.notes[0], f"{start} --set=MASTER_NODES, and --force-conflicts"]
+    del data["installerNotes"]
+    assert add_installer_notes(view, load(json.dumps(data))).notes == plan.notes
+
+
+def test_revert_prevention_advice_has_complete_command():
+    advice = gitops.revert_prevention_advice(create_view().workload(CENTRAL), LIST)
+    arguments = run_command(find_command(advice), CHART="kube-ovn", CHART_VERSION="v1.16.2", CONTEXT="east")
+    assert {"overlay", "--reuse-values", V1_LIST, V2_LIST} <= set(arguments)

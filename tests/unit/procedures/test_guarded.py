@@ -653,8 +653,7 @@ def test_pending_pod_of_drained_dead_node_does_not_block_its_replacement() -> No
 
 def test_note_gives_helm_values_to_update() -> None:
     cluster = healthy(3, 1).put_workload("ovn-central", managed_by="Helm")
-    automation, installer, note = guarded.replace(cluster.view(), C, D).notes
-    assert mentions(note, "MASTER_NODES", "masterNodes", "172.18.0.3,172.18.0.4,172.18.0.6")
-    assert "--force-conflicts" in note
+    automation, installer, *_, command = guarded.replace(cluster.view(), C, D).notes
+    assert mentions(command, "MASTER_NODES", "172.18.0.3", "172.18.0.4", "172.18.0.6")
     assert guarded.replace(healthy(3, 1).view(), C, D).notes == (automation, installer)
     assert mentions(automation, D)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 import subprocess
 from dataclasses import replace
 
@@ -88,7 +87,7 @@ def test_recovery_gives_list_and_one_suspension(procedure, advice):
     view = healthy(3).put_workload(CENTRAL, managed_by="Flux").kill(B).kill(C).view()
     plan = build_plan(PlanRequest(procedure, "recover", "", gone=(B, C)), view, no_files)
     assert find_advice(plan) == [advice]
-    assert " ".join(plan.notes).count("flux suspend") == 1
+    assert " ".join(plan.notes).count("spec.suspend") == 1
 
 
 @pytest.mark.parametrize(
@@ -164,7 +163,7 @@ def test_script_prints_usable_helm_option_only_after_last_step(is_finished):
     setup = f"{say}; note() {{ :; }}; unpin_cluster() {{ :; }}; next={len(plan.steps) + is_finished}\n"
     ending = script[script.rindex('[ "$next" -le') :]
     printed = subprocess.run(["sh", "-c", setup + ending], capture_output=True, text=True, check=True).stderr
-    assert (rf"--set=MASTER_NODES={IP_B}\,{IP_C}" in shlex.split(printed)) == is_finished
+    assert (rf"--reuse-values --set 'MASTER_NODES={IP_B}\,{IP_C}'" in printed) == is_finished
     assert (LINK in printed) == is_finished
 
 
@@ -173,7 +172,7 @@ def test_runbook_ends_with_list_and_keeps_backslash_in_code():
     plan = guarded.remove(view, A)
     ending = render_runbook(plan, plan.forecast(view), view).rpartition("Done when")[2]
     assert LINK in ending
-    assert rf"`--set='MASTER_NODES={IP_B}\,{IP_C}'`" in ending
+    assert rf"'MASTER_NODES={IP_B}\,{IP_C}'" in re.search("`helm upgrade .*`", ending)[0]
 
 
 def test_link_leads_to_table_of_installers():

@@ -256,7 +256,7 @@ ovn-ic-controller openvswitch hostpath-init master node worker server control-pl
 linux Helm app.kubernetes.io/instance argocd.argoproj.io/instance argocd.argoproj.io/tracking-id
 helm.toolkit.fluxcd.io/name kustomize.toolkit.fluxcd.io/name CriticalAddonsOnly node.kubernetes.io/unschedulable
 node.kubernetes.io/not-ready node.kubernetes.io/unreachable kube-ovn-monitor kube-ovn/role node-role.kubernetes.io/control-plane node-role.kubernetes.io/master kubernetes.io/os
-kubernetes.io/arch app app.kubernetes.io/managed-by pod-template-hash controller-revision-hash
+kubernetes.io/arch app app.kubernetes.io/managed-by app.kubernetes.io/part-of pod-template-hash controller-revision-hash
 ovn-nb-leader ovn-sb-leader etc origin var lib run log data opt
 hostpath-init host-run-ovn host-config-ovn host-log-ovn'
 
@@ -327,7 +327,7 @@ function strings(line, renaming,  part, n, i, key, inside, out, one, names, m) {
     } else if (renaming) one = key == "image" ? "kube-ovn" release(one) : swap(one)
     else if (key == "nodeName" || (key == "name" && part[4] == "Node")) note(one, "node")
     else if (key ~ /^(path|subPath|subPathExpr)$/) for (m = split(one, names, "/"); m; m--) note(names[m], "name")
-    else if (inside ? key !~ /hash$/ : key ~ /^(name|namespace|key|values)$/ && (part[4] != "Pod" || part[i + 2] != "namespace"))
+    else if (inside ? key !~ /hash$/ : key ~ /^((meta.helm.sh.release-)?(name|namespace)|key|values)$/ && (part[4] != "Pod" || part[i + 2] != "namespace"))
       note(one, "name")
     out = out "\"" one "\"" part[i + 1]
   }
@@ -405,6 +405,7 @@ collect() { # Print the body of the cluster file.
   common='kind metadata name namespace labels app spec containers initContainers image env value valueFrom status conditions type reason'
   workloads=$(get "$common app.kubernetes.io/managed-by app.kubernetes.io/instance annotations
     argocd.argoproj.io/instance argocd.argoproj.io/tracking-id helm.toolkit.fluxcd.io/name
+    meta.helm.sh/release-name meta.helm.sh/release-namespace chart-version
     kustomize.toolkit.fluxcd.io/name generation replicas paused minReadySeconds template hostNetwork tolerations
     envFrom persistentVolumeClaim strategy updateStrategy rollingUpdate maxSurge maxUnavailable nodeSelector affinity nodeAffinity
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values

@@ -1,0 +1,95 @@
+"""Build the ``helm upgrade`` command that stores a member list in Kube-OVN's release, and changes no other value."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from harness.cluster.helm_annotations import HelmAnnotations
+from harness.cluster.kube_ovn_releases import parse_release
+from harness.cluster.view import CENTRAL, ClusterView
+from harness.util.quoting import word
+
+CHART_V1, CHART_V2 = "kube-ovn", "kube-ovn-v2"
+REPOSITORY = "kubeovn"
+"""The name that Kube-OVN's installation guide gives to its chart repository."""
+CONTEXT_OPTION = '--kube-context "${CONTEXT:?set it to the kubeconfig context}"'
+"""The option that selects the cluster. The command line replaces it if it knows the context."""
+
+_CHART_V2_LABEL = "app.kubernetes.io/part-of"
+_FIRST_RELEASE_WITH_CHART_V2 = (14, 0)
+_FIRST_RELEASE_WITHOUT_REPLICA_COUNT = (13, 0)
+_FIRST_CHART_V2_WITH_STORED_COMPATIBILITY = (15, 5)
+
+
+@dataclass(frozen=True, slots=True)
+class InstalledChart:
+    """Kube-OVN's Helm release. A field is "" if it is unknown."""
+
+    release_name: str = ""
+    release_namespace: str = ""
+    chart: str = ""
+    version: str = ""
+
+    @property
+    def may_need_replica_count(self) -> bool:
+        """Whether the chart may take the replica count from ``replicaCount``. Later charts ignore that value."""
+        # An unknown version parses as (0, 0).
+        return self.chart != CHART_V2 and parse_release(self.version) < _FIRST_RELEASE_WITHOUT_REPLICA_COUNT
+
+    @property
+    def may_empty_version_compatibility(self) -> bool:
+        """Whether the chart may set OVN_VERSION_COMPATIBILITY only in an upgrade to another version."""
+        return self.chart != CHART_V2 or parse_release(self.version) < _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY
+
+
+def find_installed_chart(view: ClusterView) -> InstalledChart:
+    """Return what ``view`` shows about the Helm release of ovn-central."""
+    central = view.workload(CENTRAL)
+    owner = central.helm if central is not None else HelmAnnotations()
+    stated = next((workload.helm for workload in view.workloads if workload.helm.chart), HelmAnnotations())
+    # A chart's default image has the chart's version. The annotation takes precedence, because a value can select
+    # another image.
+    version = stated.chart_version or view.versions.kube_ovn
+    return InstalledChart(owner.release_name, owner.release_namespace, stated.chart or _infer_chart(view), version)
+
+
+def _infer_chart(view: ClusterView) -> str:
+    if any(_CHART_V2_LABEL in pod.labels for pod in view.pods_of(CENTRAL)):
+        return CHART_V2
+    if view.versions.kube_ovn and parse_release(view.versions.kube_ovn) < _FIRST_RELEASE_WITH_CHART_V2:
+        return CHART_V1
+    # A missing label proves nothing, because older cluster files omit it.
+    return ""
+
+
+def format_upgrade(installed: InstalledChart, addresses: Sequence[str]) -> str:
+    """Return the command that sets the member list to ``addresses``. Without any, the chart uses the labeled nodes.
+
+    An unknown part becomes a shell variable, and the shell refuses the command until that variable is set.
+    """
+    release = _quote_or_require(installed.release_name, "RELEASE")
+    chart = _quote_or_require(installed.chart, "CHART")
+    namespace = _quote_or_require(installed.release_namespace, "RELEASE_NAMESPACE")
+    version = _quote_or_require(installed.version, "CHART_VERSION")
+    # Without these options, Helm would select the newest chart and reset every other value, including TLS.
+    options = [f"--version {version}", "--reuse-values"]
+    options += [f"--set {word(assignment)}" for assignment in list_assignments(installed, addresses)]
+    return f"helm upgrade {release} {REPOSITORY}/{chart} -n {namespace} {' '.join(options)}"
+
+
+def list_assignments(installed: InstalledChart, addresses: Sequence[str]) -> list[str]:
+    """Return the arguments of ``--set``. If the chart is unknown, set both keys, because each ignores the other's."""
+    assignments = []
+    if installed.chart != CHART_V2:
+        # Helm splits an argument at unescaped commas.
+        assignments.append("MASTER_NODES=" + "\\,".join(addresses))
+    if installed.chart in (CHART_V2, ""):
+        assignments.append(f"masterNodes={{{','.join(addresses)}}}" if addresses else "masterNodes=")
+    if addresses and installed.may_need_replica_count:
+        assignments.append(f"replicaCount={len(addresses)}")
+    return assignments
+
+
+def _quote_or_require(value: str, variable: str) -> str:
+    return word(value) if value else f'"${{{variable}:?}}"'

@@ -1,0 +1,94 @@
+"""Describe the Helm command that follows a change: why it is needed, what the operator fills in, and what restarts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.addresses import join_list
+from harness.cluster.helm_upgrade import (
+    CHART_V1,
+    CHART_V2,
+    CONTEXT_OPTION,
+    REPOSITORY,
+    InstalledChart,
+    find_installed_chart,
+    format_upgrade,
+)
+from harness.cluster.other_containers import ADDRESS_VARIABLES
+from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
+from harness.procedures import steps
+
+_PURPOSE = (
+    "Helm's last revision may have an earlier member list, which a rollback would restore. That includes the automatic "
+    "rollback of a failed --atomic upgrade. The command below stores the current list, and keeps all other values. "
+    "If Helm reports a conflict, the list does not match the cluster, so do not force the upgrade"
+)
+
+
+def describe_helm_upgrade(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> Iterator[str]:
+    """Yield the notes for a cluster with ``members`` after the steps ``planned``. The last ends with the command."""
+    installed = find_installed_chart(view)
+    yield _PURPOSE
+    yield _describe_restarts(view, installed, members, planned)
+    yield _describe_source(installed)
+    yield f"right after the change, run: {format_upgrade(installed, members)} {CONTEXT_OPTION}"
+
+
+def _describe_restarts(
+    view: ClusterView, installed: InstalledChart, members: Sequence[str], planned: Sequence[steps.Step]
+) -> str:
+    restarts = []
+    central = view.workload(CENTRAL)
+    if central is not None and installed.may_empty_version_compatibility:
+        effect = f"{CENTRAL} without ovnswap's checks"
+        if central.sets_version_compatibility is None:
+            restarts.append(f"{effect}, if the chart empties OVN_VERSION_COMPATIBILITY")
+        elif central.sets_version_compatibility:
+            condition = "because" if installed.chart else "if"
+            restarts.append(f"{effect}, {condition} the chart empties OVN_VERSION_COMPATIBILITY")
+    if outdated := _list_outdated_workloads(view, members, planned):
+        restarts.append(f"{' and '.join(outdated)}, because the run does not give them this exact list")
+    # No plan updates this DaemonSet, and a view does not have its list.
+    if view.workload(DPDK_DAEMONSET) is not None:
+        restarts.append(f"{DPDK_DAEMONSET} if it has another list, which interrupts the traffic of each DPDK node")
+    if not restarts:
+        return "The command restarts no pod, unless Helm reverts a manual change of a workload"
+    return f"The command restarts the pods of {'. It also restarts '.join(restarts)}"
+
+
+def _list_outdated_workloads(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> list[str]:
+    """Return the workloads whose template the upgrade changes, such as an ovs-ovn whose restart was deferred."""
+    lists = {
+        workload.name: workload.env[variable]
+        for workload in view.workloads
+        for variable in ADDRESS_VARIABLES
+        if variable in workload.env
+    }
+    for step in planned:
+        if isinstance(step, steps.SetEnv) and step.variable in ADDRESS_VARIABLES:
+            lists[step.workload] = join_list(step.addresses)
+        elif isinstance(step, steps.UpgradeChart):
+            lists.clear()
+    # Another order of the same addresses also changes the template.
+    return [name for name, listed in lists.items() if listed != join_list(members)]
+
+
+def _describe_source(installed: InstalledChart) -> str:
+    """Return the note about the parts of the command that the cluster does not show."""
+    variables = {
+        "RELEASE": installed.release_name,
+        "RELEASE_NAMESPACE": installed.release_namespace,
+        f"CHART ({CHART_V1} or {CHART_V2})": installed.chart,
+        "CHART_VERSION": installed.version,
+    }
+    sentences = []
+    if unknown := [name for name, value in variables.items() if not value]:
+        sentences.append(f"Set these shell variables as in the list of your Helm releases: {', '.join(unknown)}")
+    # An upgrade with another chart would replace the release's objects, and the values would have other keys.
+    expected = f"{installed.chart or 'CHART'}-{installed.version or 'CHART_VERSION'}"
+    sentences.append(
+        f"The command assumes that the release has the chart {expected}, from a repository named {REPOSITORY}. "
+        "For another version or source, edit the command. If Kube-OVN is a subchart, set the list in its parent instead"
+    )
+    return ". ".join(sentences)
