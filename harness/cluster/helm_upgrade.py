@@ -19,6 +19,7 @@ CONTEXT_OPTION = '--kube-context "${CONTEXT:?set it to the kubeconfig context}"'
 _CHART_V2_LABEL = "app.kubernetes.io/part-of"
 _FIRST_RELEASE_WITH_CHART_V2 = (14, 0)
 _FIRST_RELEASE_WITHOUT_REPLICA_COUNT = (13, 0)
+_FIRST_CHART_V1_THAT_EMPTIES_COMPATIBILITY = (13, 0)
 _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY = (15, 5)
 
 
@@ -37,10 +38,19 @@ class InstalledChart:
         # An unknown version parses as (0, 0).
         return self.chart != CHART_V2 and parse_release(self.version) < _FIRST_RELEASE_WITHOUT_REPLICA_COUNT
 
-    @property
-    def may_empty_version_compatibility(self) -> bool:
-        """Whether the chart may set OVN_VERSION_COMPATIBILITY only in an upgrade to another version."""
-        return self.chart != CHART_V2 or parse_release(self.version) < _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY
+    def may_change_version_compatibility(self, *, is_set: bool | None) -> bool:
+        """Check whether an upgrade to the same version may change OVN_VERSION_COMPATIBILITY in ovn-central.
+
+        ``is_set`` is whether the variable has a value, or None if that is unknown.
+        """
+        release = parse_release(self.version)
+        # Chart v1 sets it only in an upgrade to another version, and the next upgrade empties it.
+        is_recent = not self.version or release >= _FIRST_CHART_V1_THAT_EMPTIES_COMPATIBILITY
+        if self.chart != CHART_V2 and is_recent and is_set is not False:
+            return True
+        # Early versions of chart v2 leave it empty at the installation, and set it in every upgrade.
+        is_early = release < _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY
+        return self.chart in (CHART_V2, "") and is_early and is_set is not True
 
 
 def find_installed_chart(view: ClusterView) -> InstalledChart:

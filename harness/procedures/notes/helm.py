@@ -40,13 +40,11 @@ def _describe_restarts(
 ) -> str:
     restarts = []
     central = view.workload(CENTRAL)
-    if central is not None and installed.may_empty_version_compatibility:
-        effect = f"{CENTRAL} without ovnswap's checks"
-        if central.sets_version_compatibility is None:
-            restarts.append(f"{effect}, if the chart empties OVN_VERSION_COMPATIBILITY")
-        elif central.sets_version_compatibility:
-            condition = "because" if installed.chart else "if"
-            restarts.append(f"{effect}, {condition} the chart empties OVN_VERSION_COMPATIBILITY")
+    is_set = central.sets_version_compatibility if central is not None else None
+    if installed.may_change_version_compatibility(is_set=is_set):
+        is_certain = is_set is not None and bool(installed.chart and installed.version)
+        cause = f"{'because' if is_certain else 'if'} the chart changes OVN_VERSION_COMPATIBILITY"
+        restarts.append(f"{CENTRAL} without ovnswap's checks, {cause}")
     if outdated := _list_outdated_workloads(view, members, planned):
         restarts.append(f"{' and '.join(outdated)}, because the run does not give them this exact list")
     # No plan updates this DaemonSet, and a view does not have its list.

@@ -238,10 +238,9 @@ class UpgradeChart(Step):
             release_namespace=found.release_namespace or view.namespace,
             chart=found.chart or CHART_V1,
         )
-        command = format_upgrade(installed, self.addresses)
-        if installed.may_need_replica_count and not self.addresses:
-            command += f" --set replicaCount={len(view.labelled())}"
-        return (command,)
+        # The charts that need a replica count do not look up the labeled nodes either.
+        addresses = self.find_addresses(view) if installed.may_need_replica_count else self.addresses
+        return (format_upgrade(installed, addresses),)
 
     def find_addresses(self, view: ClusterView) -> tuple[str, ...]:
         """Return the member list that the chart renders for the cluster ``view``."""

@@ -113,7 +113,13 @@ class Release:
     def run(self, client: str, command: str, *, is_success: bool = True) -> str:
         environment = {"HOME": str(self.home), "PATH": str(REAL_HELM[client].parent)}
         result = subprocess.run(
-            ["/bin/sh", "-c", command], cwd=self.home, env=environment, capture_output=True, text=True, timeout=120
+            ["/bin/sh", "-c", command],
+            check=False,
+            cwd=self.home,
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=120,
         )
         assert (result.returncode == 0) == is_success, f"{command}\n{result.stderr}"
         return result.stdout + result.stderr

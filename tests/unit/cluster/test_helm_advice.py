@@ -95,11 +95,13 @@ def test_invalid_annotations_are_unknown(text):
         ("v1.16.2", "kube-ovn-v1.16.2", True, True),
         ("v1.16.2", "kube-ovn-v1.16.2", None, True),
         ("v1.16.2", "kube-ovn-v1.16.2", False, False),
-        ("v1.15.4", "v2", True, True),
-        ("v1.15.5", "v2", True, False),
+        ("v1.12.35", "kube-ovn-v1.12.35", True, False),
+        ("v1.15.4", "v2", False, True),
+        ("v1.15.4", "v2", True, False),
+        ("v1.15.5", "v2", False, False),
     ],
 )
-def test_notes_name_restart_if_chart_empties_version_compatibility(release, chart, is_set, is_named):
+def test_notes_name_restart_if_chart_changes_version_compatibility(release, chart, is_set, is_named):
     notes = list_notes(create_view(release, chart=chart, sets_version_compatibility=is_set))
     assert any("OVN_VERSION_COMPATIBILITY" in note for note in notes) == is_named
 

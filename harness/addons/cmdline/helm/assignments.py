@@ -15,7 +15,7 @@ _MAX_INDEX, _MAX_NESTING = 65536, 30
 _MAX_LIST_INDEXES = 30
 """The number of indexes in one key that ovnswap accepts. Helm has no such limit."""
 _KEYWORDS = {"true": True, "false": False, "null": None, "0": 0}
-_COMMA_ADVICE = "write a backslash before each comma in a value, in quotes: --set 'MASTER_NODES=A\\,B'"
+_COMMA_ADVICE = "write a backslash before each comma in a value, in quotes: 'MASTER_NODES=A\\,B'"
 
 _Path = list[str | int]
 """The map keys and list indexes that lead to a value."""

@@ -165,7 +165,10 @@ class ChartUpgrade:
         replicas, member_count = _format_value(value), len(self.addresses or view.labelled())
         if replicas == str(member_count):
             return ""
-        setting, fix = f"the {origin} value {name}={replicas}", f"add --set {name}={member_count}"
+        setting, fix = (
+            f"the {origin} value {name}={replicas}",
+            f"set {name} to {member_count}, and keep all other values",
+        )
         # Lint does not follow label changes here, so only an explicit list proves how many members remain.
         quorum = majority(min(member_count, current_replicas))
         if self.addresses and replicas in map(str, range(quorum)):
@@ -312,7 +315,7 @@ def _read_members(values: Mapping[str, Any], keys: ChartKeys) -> tuple[str, ...]
         return split_list(",".join(_format_value(item) for item in members if item is not None))
     if not isinstance(members, str):
         fix = "pass one string" if keys is CHART_V1 else "pass a list"
-        example = f"--set '{keys.members}=A\\,B'"
+        example = f"'{keys.members}=A\\,B'"
         raise RejectedByHelm(f"invalid Helm value {keys.members}", "wrong type for value", f"{fix}, such as {example}")
     return split_list(members)
 
