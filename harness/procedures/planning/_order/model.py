@@ -105,8 +105,8 @@ class OrderCost(NamedTuple):
     Attributes:
         without: Seconds without quorum.
         exposed: Seconds during which one more failure would lose quorum.
-        early: For a removal, the number of kicks that come before a pod restart. Penalizing them yields the same order
-          for all cluster sizes, which is easier to review.
+        early: The number of kicks that come before a restart that only drops the departing node's address. Penalizing
+          them gives a removal the same order for all cluster sizes, which is easier to review.
         restarts: The number of pod restarts.
         commands: The number of commands.
     """

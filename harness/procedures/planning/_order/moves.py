@@ -20,6 +20,7 @@ from harness.procedures.planning._order.model import (
     compute_cost,
     count_pods,
     count_tolerated_failures,
+    get_addresses,
     get_planned_template,
     members_of_both,
     members_of_either,
@@ -93,14 +94,20 @@ def _kick(change: MembershipChange, state: ModelState, command: ModelCommand) ->
 
 
 def _is_kick_early(change: MembershipChange, state: ModelState) -> bool:
-    """Return whether a removal still has to restart a remaining member."""
-    is_removal = is_subset(change.target_members, members_of_either(change.initial_state))
+    """Return whether a remaining member still has to restart, and only to drop the departing node's address.
+
+    This must depend on ``state``, and not on where the search started. Otherwise a resumed run could change its order.
+    """
     # Without deletion costs, kicking last needs additional restarts, which one order for all sizes does not justify.
-    if not is_removal or not change.has_deletion_cost:
+    if not change.has_deletion_cost:
         return False
-    remaining = (node for node in change.nodes if contains(change.target_members, node))
+    templates = [state.pods[node] for node in change.nodes if contains(change.target_members, node)]
+    address_lists = [get_addresses(template, node_count=len(state.pods)) for template in templates]
+    # In a replacement, no pod lists both the old and the new node. Postponing the kick could then stall sb.
+    if not all(is_subset(change.target_members, addresses) for addresses in address_lists):
+        return False
     final_template = get_planned_template(change.target_members)
-    return any(state.pods[node] != final_template for node in remaining)
+    return any(template != final_template for template in templates)
 
 
 # -- Labels and replicas --
