@@ -492,7 +492,7 @@ class OneClusterId(Invariant):
     def on_found(self, server: ServerHistory, first: bool) -> None:
         others = [o for o in self.context.chronicle.replicas.values() if o.raft.cid not in self.context.strangers]
         cluster = server.raft
-        if cluster.cid in self.context.strangers or server.database in self._bootstrapped:
+        if cluster.cid in self.context.strangers | self.context.discarded or server.database in self._bootstrapped:
             return
         if any(o.running and o.raft.cid and o.raft is not cluster and o.database is server.database for o in others):
             ids = sorted({o.raft.cid for o in others if o.raft.cid and o.database is server.database})
@@ -500,7 +500,9 @@ class OneClusterId(Invariant):
             self.report_violation(text, server.database)
 
     def on_status(self, view: ClusterView) -> None:
-        for text in cluster_id_conflicts(view, self.context.strangers):
+        # A recovery stops all servers before its first bootstrap, so a discarded cluster must not run after that.
+        discarded = frozenset[str]() if self._bootstrapped else self.context.discarded
+        for text in cluster_id_conflicts(view, self.context.strangers | discarded):
             self.report_violation(text)
 
     def at_end(self, end: EndState) -> Iterable[str]:
@@ -545,7 +547,8 @@ class OneBootstrap(Invariant):
             self.report_violation(with_symptom(text, "bootstrap by operator"), act.database)
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
-        if first or server.database in self._bootstrapped or server.raft.cid in self.context.strangers:
+        existed_before_run = server.raft.cid in self.context.strangers | self.context.discarded
+        if first or server.database in self._bootstrapped or existed_before_run:
             return
         replicas = self.context.chronicle.replicas.values()
         old = [o for o in replicas if o.database is server.database and o.raft is not server.raft]

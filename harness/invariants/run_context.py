@@ -78,6 +78,12 @@ class RunContext:
     """The time until which each database's writes may be missing, because a backup was restored."""
     strangers: frozenset[str] = frozenset()
     """The IDs of the Raft clusters that existed at the start besides each database's main cluster."""
+    discarded: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The IDs of the Raft clusters that the plan of a recovery discards.
+
+    The planner has also read the files. It therefore knows of a split that the first view does not show, because the
+    pod with the other cluster is crash-looping.
+    """
     divided: frozenset[str] = frozenset()
     """All cluster IDs of each database that had several at the start. A recovery keeps one and abandons the others."""
     rivals: frozenset[str] = frozenset()

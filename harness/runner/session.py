@@ -31,7 +31,7 @@ from harness.invariants.procedure import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import SetEnv, Step
+from harness.procedures.steps import SetEnv, Step, StopCentral
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.explain.trace import RunTrace
 from harness.runner.journal import Journal
@@ -340,7 +340,9 @@ def create_context(plan: Plan) -> RunContext:
     is_joining = plan.verb not in (PlanVerb.REPAIR, PlanVerb.RECOVER)
     new_address = plan.new.address if plan.new is not None and is_joining else ""
     waived = PlanRequest.from_plan(plan).accepts_outage
-    return RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived)
+    stops = [step for step in plan.steps if isinstance(step, StopCentral)]
+    discarded = frozenset(cluster_id for stop in stops for cluster_id in stop.founded)
+    return RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived, discarded=discarded)
 
 
 class MonitoredExecutor(ObservedExecutor):
