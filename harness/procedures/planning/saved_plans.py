@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Workload
+from harness.cluster.addresses import join_list, split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
@@ -77,4 +79,15 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     for step in plan.steps:
         view = step.after(view)
     labels = {node.name: node.labels for node in view.nodes}
-    return changed, labels, {workload.name: (workload.replicas, workload.env) for workload in view.workloads}
+    return (
+        changed,
+        labels,
+        {workload.name: (workload.replicas, _normalize_env(workload)) for workload in view.workloads},
+    )
+
+
+def _normalize_env(workload: Workload) -> Mapping[str, str]:
+    """Return the variables of ``workload``. Recoveries of earlier releases reorder a DaemonSet's list, so sort it."""
+    if workload.kind != "DaemonSet" or "OVN_DB_IPS" not in workload.env:
+        return workload.env
+    return {**workload.env, "OVN_DB_IPS": join_list(sorted(split_list(workload.env["OVN_DB_IPS"])))}

@@ -185,9 +185,22 @@ def _has_remaining_work(facts: RecoveryFacts, joins: Joins) -> bool:
     # A recovery never defers the update of a DaemonSet, so its rerun must still remove the addresses of lost nodes.
     if all(is_host_ready(view, host) for host in facts.gone_hosts):
         view = omit_deferrable(view)
-    environments = [workload.env for workload in lookup.find_clients(view)]
-    environments += [pod.env for pod in find_restartable_pods(view)]
-    return any(split_list(env["OVN_DB_IPS"]) != joins.hosts for env in environments if "OVN_DB_IPS" in env)
+    clients = lookup.find_clients(view)
+    daemonset_apps = {client.app for client in clients if client.kind == "DaemonSet"}
+    environments = [(client.app, client.env) for client in clients]
+    environments += [(pod.app, pod.env) for pod in find_restartable_pods(view)]
+    return any(
+        _is_outdated(split_list(env["OVN_DB_IPS"]), joins.hosts, is_daemonset=app in daemonset_apps)
+        for app, env in environments
+        if "OVN_DB_IPS" in env
+    )
+
+
+def _is_outdated(listed: tuple[str, ...], hosts: tuple[str, ...], *, is_daemonset: bool) -> bool:
+    """Check whether a recovery would update the list of a client. It does not reorder the list of a DaemonSet."""
+    if is_daemonset:
+        return sorted(listed) != sorted(hosts)
+    return listed != hosts
 
 
 def _require_statuses(facts: RecoveryFacts, nodes: list[Node]) -> None:

@@ -12,9 +12,9 @@ from harness.cluster.running_releases import find_central_releases, find_templat
 from harness.procedures import steps
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.diagnosis.upgrades import advise_upgrade, build_image_commands
-from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
+from harness.procedures.planning.client_updates import build_update
 from harness.procedures.steps import Step
 
 
@@ -36,7 +36,25 @@ def start_member(view: ClusterView, node: Node, replicas: int) -> list[Step]:
 def update_clients(view: ClusterView, addresses: tuple[str, ...]) -> list[Step]:
     """Return the steps that point the clients to a new cluster. Deployments restart even if their addresses stay."""
     # The restarts come first, because a DaemonSet can roll for hours.
-    return [*restart_write_clients(view, addresses), *build_client_updates(view, addresses)]
+    return [*restart_write_clients(view, addresses), *set_client_addresses(view, addresses)]
+
+
+def set_client_addresses(view: ClusterView, addresses: tuple[str, ...]) -> list[Step]:
+    """Return the steps that make every client list ``addresses``, and then verify the final state.
+
+    A DaemonSet that already has these addresses keeps their order. ovn-controller ignores the order, and any other
+    value would restart the switch of every node.
+    """
+    plan_steps: list[Step] = []
+    any_order = []
+    for client in lookup.find_clients(view):
+        listed = split_list(client.env["OVN_DB_IPS"])
+        keeps_order = client.kind == "DaemonSet" and listed != addresses and sorted(listed) == sorted(addresses)
+        if keeps_order:
+            any_order.append(client.name)
+        # The steps remain in the plan, because an earlier rollout of this list may be unfinished.
+        plan_steps += build_update(client, listed if keeps_order else addresses, batch_size=0)
+    return [*plan_steps, steps.ConfirmEnd(addresses, any_order=tuple(any_order))]
 
 
 def restart_write_clients(view: ClusterView, addresses: tuple[str, ...]) -> Iterator[Step]:

@@ -11,13 +11,17 @@ from harness.procedures.diagnosis.advice_forecast import describe_stall
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
 from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
-from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.recovery.decisions import Joins, Reconcile, Rejoin, RejoiningNode
 from harness.procedures.recovery.facts import RecoveryFacts
-from harness.procedures.recovery.plan_parts import create_plan, restart_write_clients, start_member
+from harness.procedures.recovery.plan_parts import (
+    create_plan,
+    restart_write_clients,
+    set_client_addresses,
+    start_member,
+)
 from harness.procedures.repair import build_node_ips_steps, is_needed_for_quorum
 from harness.procedures.steps import Step
 from harness.procedures.steps.repair import find_stale_entries
@@ -53,7 +57,7 @@ def plan_reconcile(facts: RecoveryFacts, decision: Reconcile) -> Plan:
             notes.append(f"the plan changes NODE_IPS{stall}")
         plan_steps += [set_node_ips, steps.Scale(CENTRAL, len(joins.hosts))]
         plan_steps += [steps.RolloutStatus("Deployment", CENTRAL), steps.AwaitVoter(first.name, first.address)]
-    plan_steps += [*_build_join_steps(view, joins), steps.ResetAgents(), *build_client_updates(view, joins.hosts)]
+    plan_steps += [*_build_join_steps(view, joins), steps.ResetAgents(), *set_client_addresses(view, joins.hosts)]
     order = (
         "both databases have a leader again, so reconcile the addresses and labels, and add the nodes that are not "
         "members yet"

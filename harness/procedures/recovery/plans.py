@@ -8,7 +8,6 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
 from harness.cluster.preflight import OK, Check
 from harness.procedures import recover_damaged, recover_split, steps
-from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.recovery.decisions import (
@@ -26,7 +25,7 @@ from harness.procedures.recovery.decisions import (
 )
 from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready, is_stopped
 from harness.procedures.recovery.losses import describe_quorum
-from harness.procedures.recovery.plan_parts import check_installation, create_plan, update_clients
+from harness.procedures.recovery.plan_parts import check_installation, create_plan, set_client_addresses, update_clients
 from harness.procedures.recovery.plan_rebuild import plan_rebuild, plan_rebuild_from_file, plan_rebuild_with_empty_sb
 from harness.procedures.recovery.plan_rejoin import plan_reconcile, plan_rejoin
 from harness.procedures.repair import build_node_ips_steps
@@ -93,7 +92,7 @@ def _build_restart_steps(view: ClusterView, restart: Restart, missing: tuple[str
     yield from (steps.Label(node.name, *view.label) for node in members if node not in view.labelled())
     yield steps.Scale(CENTRAL, len(hosts))
     yield steps.AwaitInOrder(missing)
-    yield from build_client_updates(view, hosts)
+    yield from set_client_addresses(view, hosts)
 
 
 def _plan_empty_sb(facts: RecoveryFacts, members: list[Node]) -> Plan:

@@ -19,14 +19,13 @@ from harness.errors import Refused
 from harness.procedures import steps
 from harness.procedures.advice.bootstrap import compact_before_start
 from harness.procedures.advice.remedy import Remedy
-from harness.procedures.membership import build_client_updates
 from harness.procedures.plan import Plan
 from harness.procedures.recovery.compaction import add_compaction
 from harness.procedures.recovery.decide_rebuild import arrange_cluster
 from harness.procedures.recovery.facts import RecoveryFacts, gather_facts, is_host_ready, is_stopped
 from harness.procedures.recovery.final_steps import add_final_steps
 from harness.procedures.recovery.losses import DatabaseLoss
-from harness.procedures.recovery.plan_parts import check_installation, create_plan
+from harness.procedures.recovery.plan_parts import check_installation, create_plan, set_client_addresses
 from harness.procedures.recovery.plan_rebuild import build_server_steps
 from harness.procedures.steps import Step
 from harness.util.phrases import join_names
@@ -104,9 +103,9 @@ def _drop_members(view: ClusterView, hosts: tuple[str, ...], absent: tuple[str, 
     for host in absent:
         if host not in hosts:
             yield from (steps.RemoveStale(database, view.name_at(host), host, absent) for database in DATABASES)
-    updates = build_client_updates(omit_deferrable(view), hosts)
+    updates = set_client_addresses(omit_deferrable(view), hosts)
     if hosts != view.node_ips or not all(step.read_only or step.satisfied(view) for step in updates):
-        yield from build_client_updates(view, hosts)
+        yield from set_client_addresses(view, hosts)
 
 
 def _find_absent_hosts(view: ClusterView, copies: Iterable[DatabaseCopy] = ()) -> tuple[str, ...]:

@@ -145,7 +145,7 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     "directory": ArgumentForm("the database directory on the node, `view.directory`", _text(r"/.*")),
     **dict.fromkeys(("file", "source", "digest"), _TEXT),
     "apart": ArgumentForm("`()`, or the IP addresses of the old and the new node", _parse_pair),
-    **dict.fromkeys(("gone", "founded", "deferred"), _TEXTS),
+    **dict.fromkeys(("gone", "founded", "deferred", "any_order"), _TEXTS),
     "name": ArgumentForm("a title of 1 to 100 characters, on one line", _parse_title),
     "arguments": ArgumentForm(
         'a tuple of the program and its arguments, without control characters, such as `("echo", name)`', _parse_command

@@ -204,10 +204,12 @@ class ConfirmEnd(ConfirmAddresses):
     A chart upgrade or an install script may have reverted some of them, and automation may have kicked a member
     (ovn-kubernetes #1747). The step waits briefly first, because such changes take time to become visible.
 
-    The DaemonSets named in ``deferred`` may keep an outdated OVN_DB_IPS, if it lists a member of every quorum.
+    The DaemonSets named in ``deferred`` may keep an outdated OVN_DB_IPS, if it lists a member of every quorum. Those
+    in ``any_order`` must list every member, but may do so in another order than NODE_IPS.
     """
 
     deferred: tuple[str, ...] = optional_field(())
+    any_order: tuple[str, ...] = optional_field(())
     heading = "confirm addresses, replicas and labels"
     done = 'NODE_IPS and every OVN_DB_IPS are "{0.value}", and the replica count and node labels match'
     phase = PlanPhase.CLEAN_UP
@@ -221,16 +223,21 @@ class ConfirmEnd(ConfirmAddresses):
         function = "confirm_end"
         if self.deferred:
             function = f"confirm_deferred {word(' '.join(self.deferred))} {count_required_members(len(self.addresses))}"
+        elif self.any_order:
+            function = f"confirm_deferred {word(' '.join(self.any_order))} {len(self.addresses)}"
         return " ".join((function, word(self.value), *(word(node.name) for node in now.labelled())))
 
     def done_when(self, view: ClusterView) -> str:
         if not self.deferred:
-            return super().done_when(view)
+            return super().done_when(view) + self._describe_order_exception()
         required = count_required_members(len(self.addresses))
         return (
             f'NODE_IPS is "{self.value}", each OVN_DB_IPS of {" and ".join(self.deferred)} has at least {required} of '
             "these addresses, and the replica count and node labels match"
         )
+
+    def _describe_order_exception(self) -> str:
+        return f" (the order may differ in {' and '.join(self.any_order)})" if self.any_order else ""
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         report_file_problems(executor, view)
@@ -246,7 +253,8 @@ class ConfirmEnd(ConfirmAddresses):
             output_format = f"jsonpath='{{range .items[*]}}{item_template}{{end}}'"
             selection = f"-n {word(view.namespace)} --field-selector 'metadata.name!={DPDK_DAEMONSET}'"
             list_clients = f"kubectl get deployment,daemonset {selection} -o {output_format}"
-            commands.append(f"{list_clients}  # {CONDITION_PREFIX}every non-empty OVN_DB_IPS is {clean(self.value)}")
+            condition = clean(f"every non-empty OVN_DB_IPS is {self.value}{self._describe_order_exception()}")
+            commands.append(f"{list_clients}  # {CONDITION_PREFIX}{condition}")
         for name in self.deferred:
             commands += DaemonSetCommands(view, name).print_lists()
         where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
@@ -257,10 +265,11 @@ class ConfirmEnd(ConfirmAddresses):
             return problem
         for workload in view.workloads:
             actual = split_list(workload.env.get("OVN_DB_IPS", ""))
+            is_only_reordered = workload.name in self.any_order and sorted(actual) == sorted(self.addresses)
             if workload.name in self.deferred:
                 if not can_defer(view, workload, self.addresses):
                     return f"OVN_DB_IPS of {workload.name} or of one of its pods lists too few members"
-            elif actual and actual != self.addresses:
+            elif actual and actual != self.addresses and not is_only_reordered:
                 return (
                     f"OVN_DB_IPS of {workload.name} is {join_list(actual)}: {gitops.describe_external_change(workload)}"
                 )
