@@ -34,6 +34,7 @@ from harness.operations.stop_control import RunControl, stop_gracefully_on_signa
 from harness.procedures.custom.pending_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
+from harness.procedures.notes.stopped_monitor import describe_stopped_monitor
 from harness.procedures.plan import Plan
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.planning.validation import check_reserved_label
@@ -103,6 +104,11 @@ class LockedCluster:
         """Whether a signal, rather than a stop condition or ``ovnswap abort``, asked the last plan to stop."""
         return self._journal.control is not None and self._journal.control.was_signaled
 
+    @property
+    def was_stopped_on_request(self) -> bool:
+        """Whether a signal, a stop condition or an operator stopped the last plan, as opposed to ``should_stop``."""
+        return self._journal.control is not None and self._journal.control.has_stopped_on_request
+
     def has_unfinished_run(self, request: PlanRequest) -> bool:
         """Return whether the cluster records an unfinished run of the same change with the same procedure."""
         if (record := unfinished(self.lock.runs)) is None:
@@ -149,7 +155,7 @@ class LockedCluster:
         with executor.directories.share_pods():
             view, plan, control, nodes = self._plan_and_confirm(request, saved_plan, timeout, until, has_started)
             self._pods.enter_context(helper_pods(executor, plan, nodes, notify))
-        journal.control = control
+        journal.control, control.is_continuation = control, has_started
         if should_stop is not None:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
         record = replace(create_run_record(settings, plan, view), back=back)
@@ -186,6 +192,8 @@ class LockedCluster:
         has_effect = executor.api.has_sent_change or own_steps.has_run_command or outcome.error is None
         last_view = (outcome.recorder.view if outcome.recorder is not None else None) or view
         outcome = replace(outcome, error=progress.conclude(outcome.error, last_view))
+        if outcome.error is not None and (note := describe_stopped_monitor(last_view, record)):
+            notify(note)
         if not has_effect:  # The run changed nothing, so restore the records of the earlier runs.
             self.lock.save_runs(earlier_runs)
             return outcome

@@ -40,6 +40,7 @@ from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.notes.installer import describe_finished_run
+from harness.procedures.notes.stopped_monitor import describe_stopped_monitor
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
@@ -256,6 +257,8 @@ def _abort(
             outcome = _roll_back(locked, recorded, rollback, notify)
         elif _is_at_safe_point(locked, recorded):
             locked.restore_election_timers()
+            if note := describe_stopped_monitor(locked.executor.view(), record):
+                notify(note)
             notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
             return ChangeResult(ResultKind.SAFE_POINT)
         else:
@@ -391,7 +394,7 @@ def _roll_back(
         notify("a rollback is not possible from the current state, so the run first continues until it is")
         until = "a rollback is possible"
         outcome = locked.run_plan(forward, should_stop=can_roll_back, until=until, timeout=SETTLE_TIMEOUT)
-        if not isinstance(outcome.error, StoppedSafe):
+        if not isinstance(outcome.error, StoppedSafe) or locked.was_stopped_on_request:
             return outcome
     return locked.run_plan(rollback, back=True)
 

@@ -57,9 +57,10 @@ def run(
 
     stop_detector = StopDetector()
 
+    control.poll_stop_requests = lambda: _forward_stop_request(lab.lock, control, refresh=True)
+
     def on_poll(margins: Mapping[str, int]) -> None:
-        if lab.lock is not None and lab.lock.stop_requested_by:
-            control.request_stop(f"requested by {lab.lock.stop_requested_by}")
+        _forward_stop_request(lab.lock, control, refresh=False)
         reporter.margins(margins)
         control.check_quorum(margins)
         control.view = recorder.view
@@ -75,6 +76,7 @@ def run(
         recorder.record_progress(progress)
         if progress.kind == "started":
             stop_detector.start_step(progress.number, progress.step)
+        control.record_progress(progress)
         if lab.watch is not None:
             lab.watch(progress)
         audit.record_progress(progress, recorder.view)
@@ -125,6 +127,16 @@ def run(
         switch_restarts=session.observer.read_switch_restarts(),
         unplanned_stops=tuple(stop_detector.stops),
     )
+
+
+def _forward_stop_request(lock: LeaseLock | None, control: RunControl, *, refresh: bool) -> None:
+    """Stop the run if ``ovnswap abort`` has asked for that. With ``refresh``, read the Lease first."""
+    if lock is None:
+        return
+    if refresh:
+        lock.refresh()
+    if lock.stop_requested_by:
+        control.request_stop(f"requested by {lock.stop_requested_by}")
 
 
 def _await_end_state(session: MonitoredExecutor, client: Client | None, plan: Plan, reporter: Reporter) -> None:

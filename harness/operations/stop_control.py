@@ -1,6 +1,7 @@
 """Stop a run at its next safe point because of a signal, a stop condition or the operator's request.
 
-A safe point is a point between two steps at which the cluster can safely stay indefinitely.
+A safe point is a point between two steps at which the cluster can safely stay indefinitely. A run that has not
+changed anything yet can also stop at any other point, because it leaves the cluster as it found it.
 """
 
 from __future__ import annotations
@@ -16,12 +17,13 @@ from harness.cluster import DATABASES, ClusterView
 from harness.cluster.client_history import Client
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb
-from harness.errors import BadInput, StepFailed
+from harness.errors import BadInput, Interrupted, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.procedures.steps import FoundCluster, RunCommand
+from harness.procedures.steps import FoundCluster, RunCommand, Step
 from harness.procedures.steps.legacy_titles import find_step_number
+from harness.runner import Progress
 from harness.runner.write_probe import probe_failure
 from harness.util.quoting import clean
 from harness.util.signals import handle_signals
@@ -63,7 +65,8 @@ class StopConditions:
 class RunControl:
     """Decides before each step whether the run continues.
 
-    Any thread can call :meth:`request_stop`, which takes effect at the next safe point.
+    Any thread can call :meth:`request_stop`, which takes effect before the first change, or else at the next safe
+    point.
     """
 
     def __init__(
@@ -91,6 +94,18 @@ class RunControl:
             raise BadInput(seen, todo=f"use a number from 1 to {len(plan.steps)}, or part of a step's title")
         self._until = last or len(plan.steps)
         self._safe_points: tuple[bool, ...] = ()
+        self._has_quorum_after: tuple[bool, ...] = ()
+        """Whether both databases are forecast to have quorum at the start and after each step."""
+        self._skipped: set[int] = set()
+        self._is_deciding = False
+        """Whether :meth:`before` is running, so that step :attr:`number` has not started."""
+        self._announced_step: int | None = None
+        self.is_continuation = False
+        """Whether the run continues or rolls back an earlier run, which may have left a change partially applied."""
+        self.has_stopped_on_request = False
+        """Whether a stop request or ``--until`` has stopped the run, as opposed to :attr:`custom_stop_condition`."""
+        self.poll_stop_requests: Callable[[], None] = lambda: None
+        """A callback that calls :meth:`request_stop` if another operator has asked the run to stop."""
         self._known_findings: frozenset[str] | None = None
         self.reason = ""
         """The reason for the requested stop, or "" if no stop was requested."""
@@ -107,31 +122,48 @@ class RunControl:
         self.stops_gracefully = False
         """Whether the first Ctrl-C only requests a stop at a safe point, as it does on a real cluster."""
         self.custom_stop_condition: Callable[[ClusterView], str] | None = None
-        """An optional callback that replaces the stop conditions. It returns the reason to stop, or "" to continue."""
+        """An optional callback that can stop the run before any step. It returns the reason to stop, or ""."""
 
     def request_stop(self, reason: str) -> None:
         """Request a stop at the next safe point. Only the first reason is kept."""
         if not self.reason:
             self.reason = reason
-            self._notify(f"stopping: {reason}; {self.describe_stop_point()}")
+            if not self._is_deciding:  # Otherwise, the run may still stop before the current step.
+                self._announce_stop()
+
+    def record_progress(self, progress: Progress) -> None:
+        """Record which steps had no work to do, and therefore did not change the cluster."""
+        if progress.kind == "skipped":
+            self._skipped.add(progress.number)
+
+    def _is_unchanged_after(self, number: int) -> bool:
+        """Check whether the first ``number`` steps leave the cluster as the run found it."""
+        steps = enumerate(self.plan.steps[:number], start=1)
+        return not any(_is_change(step) and position not in self._skipped for position, step in steps)
+
+    def _announce_stop(self) -> None:
+        self._announced_step = self.next_safe_point() or len(self.plan.steps)
+        self._notify(f"stopping: {self.reason}; {self.describe_stop_point()}")
 
     def describe_stop_point(self) -> str:
         """Describe where the run would stop if a stop were requested now."""
+        if not self._safe_points:
+            return "the run stops before its first step"
+        if self._is_unchanged_after(self.number):
+            return f"the run stops after step {self.number}, without changing anything"
         safe_point = self.next_safe_point()
         if safe_point is None:
-            return (
-                "the run stops before its first step"
-                if not self._safe_points
-                else "the next safe point is the end of the run"
-            )
+            return "the next safe point is the end of the run"
         steps = self.plan.steps[self.number - 1 : safe_point]
-        if not steps:
-            return "the cluster is at a safe point"
         return f"the next safe point is after step {safe_point}, {clean(steps[-1].title)} ({len(steps)} remaining)"
 
     def next_safe_point(self) -> int | None:
-        """Return the number of the next step after which it is safe to stop, or None if only the end is safe."""
-        return next((n for n in range(self.number, len(self._safe_points)) if self._safe_points[n]), None)
+        """Return the number of the next step after which the run can stop, or None if only the end is safe."""
+        if self._safe_points and self._is_unchanged_after(self.number):
+            return self.number
+        # The run does not stop while a database has no leader, so do not promise a point without quorum.
+        candidates = range(self.number, len(self._safe_points))
+        return next((n for n in candidates if self._safe_points[n] and self._has_quorum_after[n]), None)
 
     def stop_status(self) -> str:
         """Describe briefly where the run would stop. The text must fit next to the step in a narrow terminal."""
@@ -205,25 +237,69 @@ class RunControl:
             }
             self._fingerprint = replace(self._fingerprint, clusters=clusters)
         self._check_cluster_ids(view)
-        self.number = number
-        self._safe_points = self._safe_points or self.plan.find_safe_points(view)
+        if not self._safe_points:
+            after = (min(row.after.values()) >= 0 for row in self.plan.forecast(view))
+            self._has_quorum_after = (_has_leaders(view), *after)
+            self._safe_points = self.plan.find_safe_points(view)
+        self._is_deciding, self.number = True, number
+        try:
+            reason = self._decide(view)
+        finally:
+            self._is_deciding = False
+        if reason or not self.reason:
+            return reason
+        if self._announced_step is None:
+            self._announce_stop()
+        elif self._announced_step < number:
+            self._notify(f"cannot stop after step {number - 1}, because a database has no leader")
+            self._announce_stop()
+        return ""
+
+    def _decide(self, view: ClusterView) -> str:
+        """Return the reason to stop before the current step, or "".
+
+        Raise :class:`Interrupted` if the run stops, but an earlier run has left the cluster in an unsafe state.
+        """
+        number = self.number
+        is_safe_point = self._safe_points[number - 1] and _has_leaders(view)
+        is_unchanged = self._is_unchanged_after(number - 1)
         if self.conditions.finding:
             self._stop_on_new_finding(view)
-        if self.custom_stop_condition is not None:
-            return self.custom_stop_condition(view)
-        is_safe_point = self._safe_points[number - 1] and all(
-            view.leader(database) is not None for database in DATABASES
-        )
-        if number > self._until and is_safe_point:
-            return f"--until requested a stop after step {self._until}"
-        step = self.plan.steps[number - 1]
-        if self.conditions.ask and not self.reason and (isinstance(step, RunCommand) or not step.read_only):
-            title = clean(step.title)
-            safety_note = "safe to stop here" if is_safe_point else "not safe to stop here"
-            question = f"step {number} of {len(self.plan.steps)}: {title} ({safety_note}). Continue?"
-            if self._confirm_step is None or not self._confirm_step(question):
-                self.request_stop("the step was not confirmed")
-        return self.reason if is_safe_point else ""
+        goal = self.custom_stop_condition(view) if self.custom_stop_condition is not None else ""
+        if not goal and not (number > self._until and (is_safe_point or is_unchanged)):
+            self._confirm_current_step(is_safe_point=is_safe_point, is_unchanged=is_unchanged)
+        if is_unchanged and _is_change(self.plan.steps[number - 1]):
+            self.poll_stop_requests()  # The periodic check could be too late for the first change.
+        request = f"--until requested a stop after step {self._until}" if number > self._until else self.reason
+        if not request:
+            return goal
+        # The goal may only be a state from which a rollback can start, and no rollback follows a requested stop.
+        is_safe = is_safe_point or (bool(goal) and self.plan.is_safe_to_leave(view))
+        if not is_safe and not is_unchanged:
+            return ""
+        self.has_stopped_on_request = True
+        if not is_safe and self.is_continuation:
+            raise Interrupted(
+                f"stopped after step {number - 1} of {len(self.plan.steps)}: {request}",
+                why="nothing was changed, but the earlier run is not at a safe point",
+                todo="rerun this command soon",
+            )
+        return request
+
+    def _confirm_current_step(self, *, is_safe_point: bool, is_unchanged: bool) -> None:
+        """With ``--step``, request a stop unless the operator confirms the current step."""
+        step = self.plan.steps[self.number - 1]
+        if not self.conditions.ask or self.reason or not _is_change(step):
+            return
+        if is_safe_point:
+            safety_note = "safe to stop here"
+        elif is_unchanged:
+            safety_note = "this run has not changed anything yet"
+        else:
+            safety_note = "not safe to stop here"
+        question = f"step {self.number} of {len(self.plan.steps)}: {clean(step.title)} ({safety_note}). Continue?"
+        if self._confirm_step is None or not self._confirm_step(question):
+            self.request_stop("the step was not confirmed")
 
     def _stop_on_new_finding(self, view: ClusterView) -> None:
         """Request a stop if ``view`` has a blocking finding that no earlier step has seen."""
@@ -235,6 +311,15 @@ class RunControl:
         self._known_findings = (self._known_findings or frozenset()) | findings
         if new:
             self.request_stop(f"new blocking finding: {new[0]}")
+
+
+def _is_change(step: Step) -> bool:
+    """Check whether ``step`` can change anything. The effect of a user's command is unknown, so it always counts."""
+    return isinstance(step, RunCommand) or not step.read_only
+
+
+def _has_leaders(view: ClusterView) -> bool:
+    return all(view.leader(database) is not None for database in DATABASES)
 
 
 def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[None]:

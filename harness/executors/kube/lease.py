@@ -204,6 +204,10 @@ class LeaseLock:
         self.runs = runs
         self._renew()
 
+    def refresh(self) -> None:
+        """Renew the Lease now, which also updates :attr:`stop_requested_by`."""
+        self._renew()
+
     def acquire(self, *, outwait_holder: bool = False) -> LeaseHolder | None:
         """Acquire the Lease. Return the previous holder if its Lease was stale, or None.
 
