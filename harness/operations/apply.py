@@ -122,6 +122,11 @@ class LockedCluster:
             timers.adopt(self.executor.view())
             timers.restore()
 
+    def warn_about_stopped_monitor(self, view: ClusterView, record: RunRecord) -> None:
+        """Report how to start kube-ovn-monitor, if the run ``record`` is a repair that leaves it stopped."""
+        if note := describe_stopped_monitor(view, record):
+            self._callbacks.on_message(note)
+
     def run_plan(
         self,
         request: PlanRequest,
@@ -192,8 +197,7 @@ class LockedCluster:
         has_effect = executor.api.has_sent_change or own_steps.has_run_command or outcome.error is None
         last_view = (outcome.recorder.view if outcome.recorder is not None else None) or view
         outcome = replace(outcome, error=progress.conclude(outcome.error, last_view))
-        if outcome.error is not None and (note := describe_stopped_monitor(last_view, record)):
-            notify(note)
+        self.warn_about_stopped_monitor(last_view, record)
         if not has_effect:  # The run changed nothing, so restore the records of the earlier runs.
             self.lock.save_runs(earlier_runs)
             return outcome

@@ -40,7 +40,6 @@ from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.notes.installer import describe_finished_run
-from harness.procedures.notes.stopped_monitor import describe_stopped_monitor
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
@@ -257,8 +256,7 @@ def _abort(
             outcome = _roll_back(locked, recorded, rollback, notify)
         elif _is_at_safe_point(locked, recorded):
             locked.restore_election_timers()
-            if note := describe_stopped_monitor(locked.executor.view(), record):
-                notify(note)
+            locked.warn_about_stopped_monitor(locked.executor.view(), record)
             notify(f"{AT_SAFE_POINT}; {resume_advice(record)}")
             return ChangeResult(ResultKind.SAFE_POINT)
         else:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Workload
-from harness.cluster.addresses import join_list, split_list
+from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
@@ -90,4 +90,4 @@ def _normalize_env(workload: Workload) -> Mapping[str, str]:
     """Return the variables of ``workload``. Recoveries of earlier releases reorder a DaemonSet's list, so sort it."""
     if workload.kind != "DaemonSet" or "OVN_DB_IPS" not in workload.env:
         return workload.env
-    return {**workload.env, "OVN_DB_IPS": join_list(sorted(split_list(workload.env["OVN_DB_IPS"])))}
+    return {**workload.env, "OVN_DB_IPS": ",".join(sorted(split_list(workload.env["OVN_DB_IPS"])))}

@@ -15,6 +15,7 @@ from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_script import run
+from tests.support.truth.terminal import Terminal
 
 FIRST, SECOND, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 LOST = (("wipe", SECOND), ("wipe", THIRD))
@@ -45,3 +46,19 @@ def test_recovery_script_restores_three_members(
     left = [node.address for node in lab.view().labelled()]
     assert len(left) == 3
     assert [sorted(health.member_hosts(lab.view(), database)) for database in DATABASES] == [sorted(left)] * 2
+
+
+def test_recovery_script_accepts_other_order_in_daemonset(tmp_path: Path) -> None:
+    """The only copy is on the last member, which therefore moves to the front of NODE_IPS."""
+    faults = (("wipe", FIRST), ("wipe", SECOND))
+    spec = ClusterSpec(members=3, begin=faults, versions=Versions((1, 30), "v1.13.15", "3.1"))
+    lab = Lab(spec, Tape(seed=3))
+    inject_initial_faults(lab, spec)
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", "recover", THIRD), view, lab.files)
+    (tmp_path / "plan.sh").write_text(render_script(plan, plan.forecast(view), view))
+    with Terminal(lab, tmp_path) as terminal:
+        assert terminal.run(("sh", "plan.sh")) == 0, terminal.screen[-2000:]
+    assert health.all_problems(lab.view()) == []
+    listed = lab.view().workload("ovs-ovn").env["OVN_DB_IPS"]
+    assert listed == view.workload("ovs-ovn").env["OVN_DB_IPS"] != ",".join(lab.view().node_ips)

@@ -141,4 +141,5 @@ def test_abort_of_repair_prints_command_that_starts_monitor(operators: Operators
     (command,) = re.findall(rf"{MONITOR} .* ovnswap (apply repair \S+)", aborted.stderr)
     finished = operators.type(*command.split(), *RUN)
     assert finished.exit_code == ExitCode.OK, finished.output
+    assert "apply repair" not in finished.stderr
     assert lab.view().workload(MONITOR).replicas == 2

@@ -36,6 +36,7 @@ VALID_VALUES: dict[str, tuple[object, object]] = {
     **dict.fromkeys(("apart", "down", "following"), ((), (AT_A, AT_C))),
     **dict.fromkeys(("gone", "founded"), ((), ("other",))),
     "deferred": ((), ("ovs-ovn",)),
+    "any_order": ((), ("ovs-ovn",)),
     "database": (Database.NB, Database.SB),
     "databases": (("nb",), ("sb",)),
     "kind": ("Deployment", "DaemonSet"),
