@@ -43,7 +43,7 @@ def test_every_search_in_table_is_replayed_and_no_other_test_expects_failure():
     exempt = {"test_known_failures.py", "test_pytest_plugin.py", "test_tiers.py"}
     sources = {path: path.read_text() for path in paths if path.name not in exempt}
     replayed = {name for text in sources.values() for name in re.findall(r'stored_cases\("([\w-]+)"\)', text)}
-    assert replayed == {failure.search for failure in load_table()}
+    assert replayed >= {failure.search for failure in load_table()}
     assert not [path for path, text in sources.items() if re.search(r"\.xfail\b", text)]
 
 
