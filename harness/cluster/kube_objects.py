@@ -15,7 +15,7 @@ from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.logs.pod_messages import find_pod_messages
 from harness.cluster.other_containers import read_other_addresses
 from harness.cluster.ovs_restart.unused_lists import omit_unused
-from harness.cluster.rollout_order import BRAKE
+from harness.cluster.rollout_order import BRAKE, HOLD_SECONDS
 from harness.cluster.sizes import read_memory_limit
 
 Object = Mapping[str, Any]
@@ -152,6 +152,11 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
     )
     updated, ready, available, current = (status.get(name, 0) for name in names)
     main = container_named(spec["template"]["spec"], container)
+    saved, min_ready_seconds = saved_fields.read(item["metadata"]), spec.get("minReadySeconds", 0)
+    # Plans and advice treat a held rollout like a paused one, because neither finishes by itself.
+    is_held = min_ready_seconds == HOLD_SECONDS and not daemon and not spec.get("paused")
+    if is_held:
+        min_ready_seconds = saved.get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     return Workload(
         kind=kind,
         name=item["metadata"]["name"],
@@ -162,21 +167,22 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         ready=ready,
         available=available,
         current=current,
-        paused=bool(spec.get("paused", False)),
-        min_ready_seconds=spec.get("minReadySeconds", 0),
+        paused=is_held or bool(spec.get("paused", False)),
+        min_ready_seconds=min_ready_seconds,
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
         managed_by=gitops.find_managing_tool(item["metadata"]),
         sets_version_compatibility=sets_version_compatibility(main),
         placing=_read_placement(spec),
-        saved=saved_fields.read(item["metadata"]),
+        saved=saved,
         settings=workload_settings.read(item, main),
         release=_container_release(spec["template"]["spec"], container),
         container=str(main["name"]),
         other_addresses=read_other_addresses(spec["template"]["spec"], main["name"]),
         is_status_current=status.get("observedGeneration", -1) >= item["metadata"].get("generation", 0),
         helm=read_helm_annotations(item["metadata"]),
+        is_held=is_held,
     )
 
 
@@ -320,7 +326,7 @@ def pending_template_change(item: Object, pods: Iterable[Object], own_variable: 
     """
     spec = item["spec"]
     temporary = saved_fields.read(item["metadata"]).get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
-    if not spec.get("paused") or spec.get("minReadySeconds") in (BRAKE, temporary):
+    if not spec.get("paused") or spec.get("minReadySeconds") in (BRAKE, HOLD_SECONDS, temporary):
         return ()
     name = item["metadata"]["name"]
     late = [

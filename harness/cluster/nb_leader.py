@@ -120,7 +120,7 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
 def _is_server_about_to_stop(view: ClusterView) -> bool:
     """Return whether a live server may be about to stop, because the rollout is running or its pod is terminating."""
     central = view.workload(CENTRAL)
-    return central is None or not central.paused or _is_live_pod_terminating(view)
+    return central is None or central.is_resumed or _is_live_pod_terminating(view)
 
 
 def _is_live_pod_terminating(view: ClusterView) -> bool:
@@ -145,7 +145,7 @@ def _start_address_lists(view: ClusterView, stopping: Collection[str]) -> list[t
     if pods := starting_pods(view):
         return [node_ips_of(pod) for pod in pods]
     central = view.workload(CENTRAL)
-    is_rolling = central is not None and not central.paused and bool(rollout_order.outdated_pods(view, central))
+    is_rolling = central is not None and central.is_resumed and bool(rollout_order.outdated_pods(view, central))
     if not stopping and (is_rolling or _is_live_pod_terminating(view)):
         return []
     return [view.node_ips]

@@ -26,6 +26,8 @@ BRAKE = 30
 It leaves enough time to pause the rollout before the next pod is deleted, and is far below the Deployment's progress
 deadline of 600 s. A paused Deployment with this value is assumed to have been paused by ovnswap.
 """
+HOLD_SECONDS = 365 * 24 * 3600
+"""The ``minReadySeconds`` of ovn-central while a run has resumed its rollout for the first pod."""
 
 
 def has_deletion_cost(view: ClusterView) -> bool:

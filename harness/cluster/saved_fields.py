@@ -12,10 +12,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from harness.cluster import DATABASES, Workload
-from harness.cluster.rollout_order import BRAKE
+from harness.cluster.rollout_order import BRAKE, HOLD_SECONDS
 
 MIN_READY_SECONDS, REPLICAS = "minReadySeconds", "replicas"
+PROGRESS_DEADLINE = "progressDeadlineSeconds"
 ANNOTATIONS_BY_FIELD = {MIN_READY_SECONDS: "ovnswap/previous-min-ready-seconds", REPLICAS: "ovnswap/previous-replicas"}
+ANNOTATIONS_BY_FIELD[PROGRESS_DEADLINE] = "ovnswap/previous-progress-deadline-seconds"
 ELECTION_TIMERS = {database: f"election-timer-{database}" for database in DATABASES}
 """The names under which the election timers are saved. They are settings of the servers, not of the Deployment."""
 ANNOTATIONS_BY_FIELD |= {name: f"ovnswap/previous-{name}" for name in ELECTION_TIMERS.values()}
@@ -36,7 +38,9 @@ def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) 
 
     If ``value`` is a temporary value, the patch also saves the original one in an annotation, unless that is 0.
     Otherwise, it removes the annotations. ``saved`` holds the values that the annotations contain now.
+    A patch of minReadySeconds also restores the progress deadline that a hold of the rollout has raised.
     """
+    spec = {field: value}
     if field == REPLICAS:
         annotations = {REPLICAS: 0 if value else current or saved.get(REPLICAS, 0)}
     else:
@@ -45,17 +49,20 @@ def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) 
         annotations = {
             field: original if is_temporary else 0,
             TEMPORARY_MIN_READY_SECONDS: value if is_temporary and value != BRAKE else 0,
+            PROGRESS_DEADLINE: 0,
         }
+        if PROGRESS_DEADLINE in saved:
+            spec[PROGRESS_DEADLINE] = saved[PROGRESS_DEADLINE]
     changes = {
         ANNOTATIONS_BY_FIELD[name]: str(number) if number else None
         for name, number in annotations.items()
         if (number or None) != saved.get(name)
     }
-    return {**({"metadata": {"annotations": changes}} if changes else {}), "spec": {field: value}}
+    return {**({"metadata": {"annotations": changes}} if changes else {}), "spec": spec}
 
 
 def _is_temporary(min_ready_seconds: int, saved: Mapping[str, int]) -> bool:
-    return min_ready_seconds in (BRAKE, saved.get(TEMPORARY_MIN_READY_SECONDS))
+    return min_ready_seconds in (BRAKE, HOLD_SECONDS, saved.get(TEMPORARY_MIN_READY_SECONDS))
 
 
 def has_temporary_min_ready(workload: Workload) -> bool:

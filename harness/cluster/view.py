@@ -317,6 +317,7 @@ class Workload:
 
     Attributes:
         template: The pod-template-hash that the workload's pods should have.
+        paused: Whether the rollout is paused or held.
         strategy: RollingUpdate or OnDelete.
         max_surge: The maxSurge setting as a number of pods.
         max_unavailable: The maxUnavailable setting as a number of pods.
@@ -334,6 +335,8 @@ class Workload:
           them.
         is_status_current: Whether the pod counts are known to describe the current template.
         helm: The Helm release that the object's annotations name.
+        is_held: Whether a run has resumed the rollout for its first pod (:mod:`harness.cluster.rollout_hold`).
+          ``paused`` and ``min_ready_seconds`` then have the values that the run's next pause will set.
     """
 
     kind: str
@@ -362,6 +365,12 @@ class Workload:
     other_addresses: OtherAddresses | None = field(default=None, repr=False, compare=False)
     is_status_current: bool = field(default=False, repr=False, compare=False)
     helm: HelmAnnotations = field(default=HelmAnnotations(), repr=False, compare=False)
+    is_held: bool = field(default=False, repr=False)
+
+    @property
+    def is_resumed(self) -> bool:
+        """Whether ``spec.paused`` is false. Unlike a pause, a hold lets Kubernetes finish replacing one pod."""
+        return self.is_held or not self.paused
 
     @property
     def ref(self) -> str:

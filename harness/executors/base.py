@@ -21,12 +21,13 @@ from harness.cluster import (
     Workload,
     gitops,
     kube_objects,
+    rollout_hold,
     saved_fields,
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
-from harness.cluster.rollout_order import is_updated
+from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
 from harness.cluster.runs.commands import CommandRunner
 from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import Inconclusive, StepFailed
@@ -123,15 +124,20 @@ class ObjectPatcher:
         cluster lock. The exception is when another run has taken over the lock, because that run now controls the
         rollout.
 
-        The patch has no resourceVersion precondition. Transient errors are retried until the retry timeout expires.
+        The patch also ends a hold of the rollout. It has no resourceVersion precondition. Transient errors are retried
+        until the retry timeout expires.
         """
+        patch: Object = {"spec": {"paused": True}}
+        known = self._baselines.get(("Deployment", name))
+        if known is not None and known["spec"].get(saved_fields.MIN_READY_SECONDS) == HOLD_SECONDS:
+            patch = rollout_hold.build_pause_patch(saved_fields.read(known["metadata"]))
         deadline, was_resumed = self._deadline(), name in self.resumed_rollouts
         request = f"deployment/{name}", deadline, "Deployment", self._namespace, name
         item = None
         while item is None:
             if was_resumed and self._is_taken_over(f"deployment/{name}", deadline):
                 return
-            item = self._patch(*request, {"spec": {"paused": True}}, skip_lock_check=was_resumed)
+            item = self._patch(*request, patch, skip_lock_check=was_resumed)
         self.resumed_rollouts.discard(name)
         self._remember_version("Deployment", item)
 
@@ -295,7 +301,7 @@ before then, so it cannot wait long for a slow server.
 
 def is_rolling(workloads: Iterable[Workload], pods: Iterable[Pod]) -> bool:
     """Return whether ovn-central has an unpaused rollout with pods left to replace."""
-    central = next((workload for workload in workloads if workload.name == CENTRAL and not workload.paused), None)
+    central = next((workload for workload in workloads if workload.name == CENTRAL and workload.is_resumed), None)
     return central is not None and any(
         pod.app == CENTRAL and pod.active and not is_updated(pod, central) for pod in pods
     )
@@ -511,7 +517,10 @@ class ClusterExecutor(Backend, ABC):
 
     def resume(self, workload: str) -> None:
         self._patcher.resumed_rollouts.add(workload)
-        self._set_spec_fields(workload, paused=False)
+        if rollout_hold.is_hold_requested():
+            self._patcher.patch_workload("Deployment", workload, _build_hold_patch)
+        else:
+            self._set_spec_fields(workload, paused=False)
 
     def _set_spec_fields(self, workload: str, **fields: Any) -> None:
         """Set fields of a Deployment's spec. A missing field equals 0 or false, because the API server omits those."""
@@ -555,6 +564,15 @@ class ClusterExecutor(Backend, ABC):
             # A rollout may have replaced the pod since it was listed.
             self._patcher.delete("Pod", name, missing_ok=True)
         return names
+
+
+def _build_hold_patch(item: Object) -> Object | None:
+    """Return the patch that resumes and holds the rollout of the Deployment ``item``, or None if it is not paused."""
+    if not item["spec"].get("paused"):
+        return None
+    field = saved_fields.PROGRESS_DEADLINE
+    deadline = saved_fields.read(item["metadata"]).get(field) or item["spec"].get(field)
+    return rollout_hold.build_hold_patch(deadline or rollout_hold.DEFAULT_PROGRESS_DEADLINE)
 
 
 def _manifest_kind(kind: str) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order
+from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
@@ -33,6 +33,7 @@ from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.procedures.steps.warnings import receive_warnings
 from harness.runner._rebuild_guard import RebuildGuard
+from harness.runner._suspension_guard import SuspensionGuard
 from harness.runner.client_port_guard import ClientPortGuard
 from harness.runner.election_timers import TimerOverride
 from harness.runner.journal import Journal
@@ -126,6 +127,11 @@ class Pace:
     between: float = 0.0
 
 
+def _is_paused_or_held(view: ClusterView) -> bool:
+    central = view.workload(CENTRAL)
+    return central is not None and central.paused
+
+
 class Runner:
     """Runs one plan once."""
 
@@ -142,7 +148,14 @@ class Runner:
     ) -> None:
         # Runbooks and the documented procedure get no leadership transfers, so that a rehearsal reveals their defects.
         protected = not is_run_as_written(plan.procedure)
-        self._executor = StartGuard(executor, self._report_restarts, enabled=protected, on_wait=self._report_action)
+        self._suspension_guard = SuspensionGuard()
+        self._executor = StartGuard(
+            executor,
+            self._report_restarts,
+            enabled=protected,
+            on_wait=self._report_action,
+            on_view=self._suspension_guard.observe,
+        )
         self._watched: tuple[int, Step, RestartWatcher] | None = None
         self._wait_reason = ""
         """The reason in the latest progress event of the current step."""
@@ -255,7 +268,7 @@ class Runner:
             return
         if (
             (workload := view.workload(last.workload))
-            and not workload.paused
+            and workload.is_resumed
             and rollout_order.outdated_pods(view, workload)
         ):
             pause_rollout(self._executor, view, workload.name)
@@ -268,10 +281,11 @@ class Runner:
         started = self._executor.now()
         self._wait_reason = ""
         self._report_progress("started", number, step)
+        self._suspension_guard.start_step()
         view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
         if number == 1 and self._is_guarded_change:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
-            self._initial_pause = pause if (pause := PauseRollout(CENTRAL)).satisfied(view) else None
+            self._initial_pause = PauseRollout(CENTRAL) if _is_paused_or_held(view) else None
             self._timers.adopt(view)
         self._rebuild_guard.check_before(step, view)
         if step.satisfied(view):
@@ -314,6 +328,7 @@ class Runner:
             self._has_acted |= isinstance(step, RunCommand) or not step.read_only
             if not step.read_only:
                 self._step_in_progress = step
+                view = self._release_rollout_hold(view)
             self._report_action("")
             with self._executor.acting():
                 reply = step.act(self._executor, view)
@@ -325,6 +340,16 @@ class Runner:
                 if not step.repeatable or attempt == MAX_ATTEMPTS or step.blocked(view) is not None:
                     raise
             self._write_journal("again", number=number, attempt=(attempt := attempt + 1), at=self._executor.now())
+
+    def _release_rollout_hold(self, view: ClusterView) -> ClusterView:
+        """Pause a rollout that an interrupted run has held, and return the current view.
+
+        The plan assumes a pause. Under a hold, a change of the template would restart a member.
+        """
+        if not rollout_hold.needs_release(view.workload(CENTRAL)):
+            return view
+        self._executor.pause(CENTRAL)
+        return self._executor.view()
 
     def _await_precondition(self, number: int, step: Step, view: ClusterView) -> ClusterView:
         """Wait until the step's precondition holds, and return the view that satisfies it."""
@@ -339,6 +364,8 @@ class Runner:
             remaining, view = self._check_precondition(step, self._executor.view())
             if remaining is None or remaining.fatal:
                 return True
+            if self._has_changed_cluster:
+                self._check_suspension(view)
             self._report_wait("waiting", number, step, reason=remaining.seen)
             return False
 
@@ -370,6 +397,11 @@ class Runner:
             view = self._executor.view()
         return step.blocked(view), view
 
+    def _check_suspension(self, view: ClusterView) -> None:
+        # A repair or a recovery can stop the writes on purpose.
+        if self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS:
+            self._suspension_guard.check(view)
+
     def _await_completion(self, number: int, step: Step) -> None:
         started = self._executor.now()
         last, single_cluster_at = "", started
@@ -380,6 +412,7 @@ class Runner:
             if (waiting := step.pending(view)) is not None:
                 self._report_wait("waiting", number, step, reason=waiting)
                 self._rebuild_guard.check_waiting(step, view, view.at - started)
+                self._check_suspension(view)
                 step.tend(self._executor, view)
                 leaders = (pair for db in DATABASES for pair in view.leaders(db) if self._cluster_ids)
                 if not (new := [name for name, status in leaders if status.cluster_id not in self._cluster_ids]):

@@ -31,6 +31,7 @@ class StartGuard(ExecutorWrapper):
     The guard is not a step, so it also protects saved plans. While a step waits, the guard inspects the cluster views
     that the step requests, and passes each of them to the callback ``on_poll``. If ``enabled`` is false, the guard
     never transfers leadership. If a step's action has to wait, ``on_wait`` receives the reason, and "" afterwards.
+    ``on_view`` receives every view.
     """
 
     def __init__(
@@ -40,12 +41,14 @@ class StartGuard(ExecutorWrapper):
         *,
         enabled: bool,
         on_wait: Callable[[str], None] = lambda _reason: None,
+        on_view: Callable[[ClusterView], None] = lambda _view: None,
     ) -> None:
         super().__init__(cast(LabExecutor, inner))
         self.transfers = 0
         """The number of leadership transfers that the guard has requested."""
         self._on_poll = on_poll
         self._on_wait = on_wait
+        self._on_view = on_view
         self._enabled = enabled
         self._latest: ClusterView | None = None
         self._kicked: set[Database] = set()
@@ -63,6 +66,7 @@ class StartGuard(ExecutorWrapper):
 
     def view(self) -> ClusterView:
         self._latest = self.inner.view()
+        self._on_view(self._latest)
         return self._latest
 
     def wait(self, condition: Callable[[], T | None], timeout: float, reason: str) -> T:

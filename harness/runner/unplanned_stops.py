@@ -61,7 +61,7 @@ class StopDetector:
             central = state.workload(CENTRAL) if state is not None else None
             if central is None or rollout_order.is_updated(pod, central):
                 continue
-            if not central.paused or isinstance(self._step, RollNextPod):
+            if central.is_resumed or isinstance(self._step, RollNextPod):
                 return True
         if self._step is None or isinstance(self._step, RollNextPod):
             return False

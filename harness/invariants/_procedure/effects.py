@@ -102,6 +102,6 @@ def _starts_rollout(action: OperatorAction) -> bool:
     if action.what not in ("set_env", "restart_rollout") or action.arguments[1] != CENTRAL:
         return False
     central = action.view.workload(CENTRAL)
-    if central is None or central.paused or central.available < central.replicas:
+    if central is None or not central.is_resumed or central.available < central.replicas:
         return False  # A rollout deletes no Ready pod while another pod is unavailable.
     return action.what == "restart_rollout" or central.env.get(str(action.arguments[2])) != action.arguments[3]

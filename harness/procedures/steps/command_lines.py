@@ -2,9 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import json
+from collections.abc import Mapping, Sequence
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Pod, nb_leader, rollout_order
+from harness.cluster import (
+    CENTRAL,
+    DATABASES,
+    ClusterView,
+    Database,
+    Fact,
+    Node,
+    Pod,
+    nb_leader,
+    rollout_hold,
+    rollout_order,
+    saved_fields,
+)
 from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.cluster.names import get_chart_container
@@ -127,6 +140,12 @@ def rollout_command(view: ClusterView, verb: str, workload: str) -> str:
     return f"kubectl rollout {verb} {word(f'deployment/{workload}')} -n {word(view.namespace)}"
 
 
+def patch_command(view: ClusterView, workload: str, patch: Mapping[str, object]) -> str:
+    """Return a ``kubectl patch`` command for a Deployment."""
+    text = json.dumps(patch, separators=(",", ":"))
+    return f"kubectl patch deployment -n {word(view.namespace)} {word(workload)} -p {word(text)}"
+
+
 def set_env_command(view: ClusterView, kind: str, name: str, assignment: str, *, all_containers: bool = False) -> str:
     """Return a ``kubectl set env`` command for the main container of a workload. ``assignment`` is already quoted."""
     command = f"kubectl set env {word(f'{kind.lower()}/{name}')} -n {word(view.namespace)}"
@@ -244,16 +263,19 @@ def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod])
     return (with_comment(show_pod, instruction, CommentKind.INSTRUCTION),)
 
 
-def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | None, new_node: str) -> tuple[str, ...]:
+def roll_one_pod_commands(
+    view: ClusterView, victim: Pod | None, node: Node | None, new_node: str, *, holds: bool = False
+) -> tuple[str, ...]:
     """Return the commands that resume a paused rollout until it has replaced one pod, and then pause it again.
 
-    The rollout deletes the next pod only 30 seconds after the new pod is Ready (minReadySeconds), which leaves time for
-    the pause.
+    Without a hold, the rollout deletes the next pod 30 seconds after the new pod is Ready (minReadySeconds), which
+    leaves time for the pause.
 
     Args:
         victim: The pod to replace, or None if it is not known yet.
         node: The node on which to wait for the new pod, or None if there is none or it is unknown.
         new_node: The address that becomes a voter when the new pod starts, if any.
+        holds: Whether to hold the rollout, so that it deletes no other pod if the commands are interrupted.
     """
     commands = []
     if not new_node and victim is not None and victim.ready:
@@ -265,6 +287,8 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
     if transfer and not can_transfer_stop_leader(view):
         commands.append(transfer)
     resume, pause = rollout_command(view, "resume", CENTRAL), rollout_command(view, "pause", CENTRAL)
+    if holds:
+        resume, pause = _hold_commands(view)
     if new_node and node is not None:
         return (*commands, tag(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}", PodDeletion()))
     where = f"-n {word(view.namespace)}"
@@ -276,6 +300,17 @@ def roll_one_pod_commands(view: ClusterView, victim: Pod | None, node: Node | No
     if node is not None:
         commands.append(_wait_until_ready(view, node, transfer))
     return tuple(commands)
+
+
+def _hold_commands(view: ClusterView) -> tuple[str, str]:
+    """Return the command that resumes and holds the rollout, and the command that pauses it again."""
+    deadline = rollout_hold.read_progress_deadline(view.workload(CENTRAL))
+    # The commands leave the annotation with the original minReadySeconds as it is.
+    saved = {saved_fields.PROGRESS_DEADLINE: deadline} if deadline <= rollout_order.HOLD_SECONDS else {}
+    return (
+        patch_command(view, CENTRAL, rollout_hold.build_hold_patch(deadline)),
+        patch_command(view, CENTRAL, rollout_hold.build_pause_patch(saved)),
+    )
 
 
 def _transfer_from_unlisted(view: ClusterView) -> str:

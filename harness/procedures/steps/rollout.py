@@ -3,15 +3,15 @@
 They use three mechanisms (see fake_kube/README.md):
 
 * ``rollout pause`` stops further pod deletions.
-* ``minReadySeconds`` delays the next deletion in case the pause is late.
+* ``minReadySeconds`` delays the next deletion in case the pause is late. After the first pod, it prevents that
+  deletion (:mod:`harness.cluster.rollout_hold`).
 * The ReplicaSet's deletion order is arranged so that the old node's pod is deleted last.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import partial
@@ -26,6 +26,7 @@ from harness.cluster import (
     Workload,
     gitops,
     health,
+    rollout_hold,
     rollout_order,
     saved_fields,
 )
@@ -58,8 +59,6 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import word
 from harness.util.tagged_text import tag
 
-_DEFAULT_PROGRESS_DEADLINE = 600
-
 
 @dataclass(frozen=True)
 class SetMinReadySeconds(Step):
@@ -87,10 +86,10 @@ class SetMinReadySeconds(Step):
         # The step that saves the annotation may not have run yet in this view, but the patch must still remove it.
         if target and not self.seconds:
             saved[saved_fields.MIN_READY_SECONDS] = target
-        patch = json.dumps(
-            saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, target, current, saved), separators=(",", ":")
-        )
-        return (f"kubectl patch deployment -n {word(view.namespace)} {word(self.workload)} -p {word(patch)}",)
+        patch = saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, target, current, saved)
+        if self.seconds and rollout_hold.needs_release(workload):  # A shorter delay would let the rollout continue.
+            patch["spec"] = {"paused": True, **patch["spec"]}
+        return (command_lines.patch_command(view, self.workload, patch),)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         """Return the shell command that runs this step in an exported plan script.
@@ -122,9 +121,7 @@ class SetMinReadySeconds(Step):
         return workload is not None and workload.min_ready_seconds == self._target(view)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        workload = view.workload(self.workload)
-        settings = workload.settings if workload is not None else None
-        deadline = (settings.progress_deadline if settings is not None else None) or _DEFAULT_PROGRESS_DEADLINE
+        deadline = rollout_hold.read_progress_deadline(view.workload(self.workload))
         if self.seconds >= deadline:
             seen = f"minReadySeconds {self.seconds} is not below progressDeadlineSeconds {deadline}"
             raise StepFailed(seen, why="Kubernetes rejects such a value", todo="use a lower value, such as 30")
@@ -148,15 +145,16 @@ class PauseRollout(Step):
 
     def done_when(self, view: ClusterView) -> str:
         # A plan that continues or reverses another one starts with a paused rollout.
-        remark = ". If it is already paused, kubectl prints an error that you can ignore" * self.satisfied(view)
-        return f"{super().done_when(view)}{remark}"
+        if (workload := view.workload(self.workload)) is not None and workload.paused:
+            return f"{super().done_when(view)}. If it is already paused, kubectl prints an error that you can ignore"
+        return super().done_when(view)
 
     def undo(self, view: ClusterView) -> str:
         return command_lines.rollout_command(view, "resume", self.workload)
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
-        return workload is not None and workload.paused
+        return workload is not None and not workload.is_resumed
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.pause(self.workload)
@@ -192,6 +190,14 @@ class ResumeRollout(Step):
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "resume" if self.workload == CENTRAL else ""
+
+    def commands(self, view: ClusterView) -> tuple[str, ...]:
+        workload = view.workload(self.workload)
+        if workload is None or not workload.is_held:
+            return super().commands(view)
+        # kubectl refuses to resume a held rollout, and an earlier step may or may not have paused it.
+        pause = rollout_hold.build_pause_patch(workload.saved)
+        return (command_lines.patch_command(view, self.workload, pause), *super().commands(view))
 
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
@@ -491,7 +497,7 @@ class RollNextPod(Step):
         )
         removes_old_pod = self.takes_away(victim)
         commands = command_lines.roll_one_pod_commands(
-            view, victim, None if removes_old_pod else awaited_node, self.newcomer
+            view, victim, None if removes_old_pod else awaited_node, self.newcomer, holds=self._holds_rollout
         )
         if removes_old_pod:
             return commands
@@ -527,7 +533,7 @@ class RollNextPod(Step):
             return RolloutStage.OUTDATED
         if not has_all_pods:
             return RolloutStage.DELETED
-        return RolloutStage.HELD if workload.paused or not outdated else RolloutStage.GOES_ON
+        return RolloutStage.HELD if not (workload.is_resumed and outdated) else RolloutStage.GOES_ON
 
     def satisfied(self, view: ClusterView) -> bool:
         return self.stage(view) is RolloutStage.HELD and self.pending(view) is None
@@ -653,21 +659,33 @@ class RollNextPod(Step):
             if self.stage(executor.view()) is RolloutStage.HELD:
                 return  # NODE_IPS was reverted. A later step reports that.
 
+        with postpone_slow_transfers():
+            try:
+                self._replace_pod(executor)
+            finally:
+                # Also pause after a timeout or Ctrl-C, or the rollout could continue with the next member.
+                pause_rollout(executor, view)
+
+    def _replace_pod(self, executor: Executor) -> None:
+        """Resume the rollout, and wait until it has replaced this step's pod."""
+
         def is_replaced() -> bool:
             now = executor.view()
             if not (done := self.stage(now) in REPLACED_STAGES):
                 self.tend(executor, now)
             return done
 
-        with postpone_slow_transfers():
-            try:
-                now = executor.view().workload(CENTRAL)
-                if now is not None and now.paused:  # Another client may have resumed the rollout already.
-                    executor.resume(CENTRAL)
-                executor.wait(is_replaced, SETTLE_TIMEOUT, "the rollout to replace one pod")
-            finally:
-                # Also pause after a timeout or Ctrl-C, or the rollout would continue with the next member.
-                pause_rollout(executor, view)
+        central = executor.view().workload(CENTRAL)
+        if central is not None and not central.is_resumed:  # Another client may have resumed the rollout already.
+            # Without a temporary minReadySeconds, no annotation has the original value.
+            can_hold = self._holds_rollout and saved_fields.has_temporary_min_ready(central)
+            with rollout_hold.request_hold() if can_hold else nullcontext():
+                executor.resume(CENTRAL)
+        executor.wait(is_replaced, SETTLE_TIMEOUT, "the rollout to replace one pod")
+
+    @property
+    def _holds_rollout(self) -> bool:
+        return self.number == 1 and self.total > 1
 
     def _find_outdated_victim(self, view: ClusterView) -> Pod | None:
         """Return the pod that this step has yet to replace, or None if another client's rollout has done so."""
@@ -719,8 +737,25 @@ class RollNextPod(Step):
                 why="its replacement cannot run on any node, so this step cannot finish",
                 todo="rerun this command to plan the remaining steps from the current state",
             )
+        if (pod := self._find_excluded_member_pod(view)) is not None:
+            raise StepFailed(
+                f"the pod of member {pod.node} was replaced, and its new NODE_IPS does not list that member",
+                why="the new pod cannot start, so this step cannot finish",
+                todo="rerun this command to plan the remaining steps from the current state",
+            )
         if self.apart:
             KeepTogether(*self.apart).tend(executor, view)
+
+    def _find_excluded_member_pod(self, view: ClusterView) -> Pod | None:
+        """Return an updated pod that cannot start on its member's node, unless this step expects that."""
+        central, members = view.workload(CENTRAL), health.all_member_hosts(view)
+        if central is None or not view.node_ips:
+            return None
+        for pod in view.pods_of(CENTRAL):
+            is_excluded = pod.address in members and pod.address not in (*view.node_ips, self.leaver)
+            if is_excluded and pod.active and not pod.ready and rollout_order.is_updated(pod, central):
+                return pod
+        return None
 
     def impact(self, forecast: Forecast) -> Impact:
         impact = self._forecast_replacement(forecast)

@@ -208,7 +208,7 @@ def set_rollout_paused(lab: LabExecutor, *, paused: bool) -> bool:
 
 def _is_paused(lab: LabExecutor) -> bool:
     central = lab.view().workload(CENTRAL)
-    return central is not None and central.paused
+    return central is not None and not central.is_resumed
 
 
 def _revert_env(lab: LabExecutor, old: Workload, new: Workload, variable: str) -> bool:

@@ -51,7 +51,7 @@ def _create_point(step: int, title: str, position: Position, view: ClusterView, 
     members = tuple(health.member_hosts(view, database) for database in DATABASES)
     hosts = (health.running_hosts(view, database) & health.all_member_hosts(view) for database in DATABASES)
     running = frozenset(map(view.name_at, frozenset[str]().union(*hosts)))
-    state = members, running, roles, view.node_ips, central and (central.paused, central.replicas, central.updated)
+    state = members, running, roles, view.node_ips, central and (central.is_resumed, central.replicas, central.updated)
     return InjectionPoint(step, title, position, roles, 0, view.at, sum(map(len, members)), running, state)
 
 

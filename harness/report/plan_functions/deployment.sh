@@ -6,6 +6,7 @@ override_min_ready() (
   now=$(central '{.spec.minReadySeconds}') || fail 'failed to read ovn-central'
   case $now in
     30) ;;
+    31536000) hold ;;
     '' | 0) patch_min_ready 30 null ;;
     *) patch_min_ready 30 "\"$now\"" ;;
   esac
@@ -19,6 +20,7 @@ restore_min_ready() (
     fail 'failed to read ovn-central'
   printf '%s\n' "$saved" | grep -Eqx '[0-9]+' || saved=0
   [ "$now" != "$saved" ] || exit 0
+  [ "$now" != 31536000 ] || { end_hold '' && now=30; } || exit
   case $now in 30 | "${ours:-30}") patch_min_ready "$saved" null ;; esac
 )
 
@@ -27,22 +29,61 @@ saved_min_ready() {
 }
 
 patch_min_ready() (
-  meta="{\"annotations\":{\"ovnswap/previous-min-ready-seconds\":$2,"
-  meta="$meta\"ovnswap/temporary-min-ready-seconds\":null}}"
-  k patch deployment ovn-central \
-    -p "{\"metadata\":$meta,\"spec\":{\"minReadySeconds\":$1}}"
+  meta="\"ovnswap/previous-min-ready-seconds\":$2,"
+  meta="$meta\"ovnswap/temporary-min-ready-seconds\":null"
+  patch_central "$meta" "\"minReadySeconds\":$1"
 )
 
-# hold: pause the rollout, retrying for up to 60 seconds.
+# patch_central ANNOTATIONS FIELDS: patch the annotations and the spec.
+patch_central() {
+  k patch deployment ovn-central \
+    -p "{\"metadata\":{\"annotations\":{$1}},\"spec\":{$2}}"
+}
+
+# hold: pause the rollout, retrying for up to 60 seconds. This also restores the
+# fields that release_first has changed.
 hold() { until_so 60 'the rollout to pause' try_pause; }
 
 try_pause() {
-  [ "$(central '{.spec.paused}')" = true ] ||
-    k rollout pause deployment/ovn-central >&2 || echo 'kubectl failed'
+  case $(central '{.spec.paused} {.spec.minReadySeconds}') in
+    *' 31536000') end_hold '"paused":true,' ;;
+    'true '*) ;;
+    *) k rollout pause deployment/ovn-central ;;
+  esac >&2 || echo 'kubectl failed'
 }
+
+# release_first: resume the rollout for its first pod only, even if this script
+# is killed. The same patch sets minReadySeconds to a year, so that the new pod
+# does not count as available. Kubernetes requires a longer progress deadline.
+release_first() (
+  fields='{.spec.paused} {.spec.minReadySeconds}'
+  now=$(central "$fields {.spec.progressDeadlineSeconds}") ||
+    fail 'failed to read ovn-central'
+  deadline=${now##* }
+  case $now in 'true 30 '?*) ;; *) release; exit ;; esac
+  meta='' spec='"paused":false,"minReadySeconds":31536000'
+  if [ "$deadline" -le 31536000 ]; then
+    meta="\"ovnswap/previous-progress-deadline-seconds\":\"$deadline\""
+    spec="$spec,\"progressDeadlineSeconds\":31536001"
+  fi
+  patch_central "$meta" "$spec"
+)
+
+# end_hold FIELDS: revert what release_first has set, except for the pause.
+# FIELDS are further fields of the spec.
+end_hold() (
+  key=ovnswap/previous-progress-deadline-seconds
+  saved=$(central "{.metadata.annotations['$key']}") || exit
+  spec="$1\"minReadySeconds\":30"
+  if printf '%s\n' "$saved" | grep -Eqx '[0-9]+'; then
+    spec="$spec,\"progressDeadlineSeconds\":$saved"
+  fi
+  patch_central "\"$key\":null" "$spec"
+)
 
 # release: resume the rollout if it is paused.
 release() {
+  [ "$(central '{.spec.minReadySeconds}')" != 31536000 ] || hold || return
   paused=$(central '{.spec.paused}') || fail 'failed to read ovn-central'
   [ "$paused" = true ] || return 0
   k rollout resume deployment/ovn-central

@@ -49,12 +49,19 @@ settle() {
     "$(central '{.spec.replicas}')" ] || sleep 30
 }
 
+# is_first_pod: succeed if every pod is still outdated.
+is_first_pod() (
+  rows=$(pods) && old=$(old_pods) || exit
+  all=$(echo "$rows" | awk -F'|' '$7 == ""' | wc -l)
+  [ "$all" -eq "$(echo "$old" | grep -c .)" ]
+)
+
 # advance_rollout COUNT: resume the rollout until COUNT outdated pods remain.
 # Then pause it, even after Ctrl-C. Callers trap the same signals, so that they
 # wait for the pause.
 advance_rollout() (
   trap 'hold; exit 1' HUP INT TERM
-  release
+  if [ "$1" != 0 ] && is_first_pod; then release_first; else release; fi
   until_so 180 'the rollout' unreplaced "$1"
   code=$?
   hold && [ "$code" = 0 ] && one_at_a_time "$1"

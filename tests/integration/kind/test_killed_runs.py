@@ -16,7 +16,7 @@ from itertools import cycle
 
 import pytest
 
-from harness.cluster import Database
+from harness.cluster import CENTRAL, Database
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from harness.procedures.request import PlanRequest, build_plan
@@ -89,6 +89,41 @@ def test_apply_finishes_after_kill_at_every_step(
     never = changing - {step.title for step in killed} - MAY_BE_SKIPPED
     assert not never, "every mutating step should be killed at least once"
     ovn_record(stall=client.stop().longest_stall(Database.NB))
+
+
+def kill_after_resume(lab: KindExecutor, run: RunningCommand) -> None:
+    """Kill the command as soon as it has resumed the rollout of ovn-central."""
+    was_paused = False
+    while run.process.is_alive():
+        is_paused = lab.objects.find("Deployment", lab.installation.namespace, CENTRAL)["spec"].get("paused", False)
+        if was_paused and not is_paused:
+            return run.kill()
+        was_paused = is_paused
+        time.sleep(0.05)
+    pytest.fail(run.end().err)
+
+
+def list_ready_pods(lab: KindExecutor) -> set[tuple[str, int]]:
+    return {(pod.name, pod.restarts) for pod in lab.view().pods_of(CENTRAL) if pod.active and pod.ready}
+
+
+def test_rollout_holds_after_kill_and_resume_finishes(
+    fresh_lab: KindExecutor, operator: Operator, client: Client, ovn_record
+) -> None:
+    _, old, *_, spare = (node.name for node in fresh_lab.view().nodes)
+    plan = build_plan(PlanRequest("guarded", "replace", old, spare), fresh_lab.view(), fresh_lab.files)
+    members = list_ready_pods(fresh_lab)
+    kill_after_resume(fresh_lab, operator.begin("apply", "replace", old, "--with", spare))
+    fresh_lab.sleep(300.0)  # Without the hold, Kubernetes would restart every member in this time.
+    assert fresh_lab.view().workload(CENTRAL).is_held
+    assert members < list_ready_pods(fresh_lab)
+
+    result = operator.type("resume")
+    assert result.code == ExitCode.OK, result.err
+    assert_ended(fresh_lab, plan, client.history())
+    assert fresh_lab.view().workload(CENTRAL).settings.progress_deadline == 600
+    history = client.stop()
+    ovn_record(nb_stall=history.longest_stall(Database.NB), sb_stall=history.longest_stall(Database.SB))
 
 
 KILLS = int(os.environ.get("KIND_KILLS", "3"))

@@ -411,7 +411,7 @@ collect() { # Print the body of the cluster file.
     requiredDuringSchedulingIgnoredDuringExecution nodeSelectorTerms matchExpressions key operator values
     volumeMounts mountPath volumes hostPath path observedGeneration updatedReplicas readyReplicas availableReplicas
     desiredNumberScheduled currentNumberScheduled updatedNumberScheduled numberReady numberAvailable
-    ovnswap/temporary-min-ready-seconds
+    ovnswap/temporary-min-ready-seconds ovnswap/previous-progress-deadline-seconds
     ovnswap/previous-min-ready-seconds ovnswap/previous-replicas progressDeadlineSeconds readinessProbe podAntiAffinity
     ovnswap/previous-election-timer-nb ovnswap/previous-election-timer-sb
     ports hostPort ownerReferences controller deletionTimestamp subPath subPathExpr" \

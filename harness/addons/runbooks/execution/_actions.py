@@ -185,8 +185,8 @@ def _diff_workloads(before: _State, after: _State) -> list[Change]:
 def _diff_specs(before: ClusterView, after: ClusterView) -> Iterator[Change]:
     for old in before.workloads:
         new = after.workload(old.name) or old
-        if new.paused != old.paused:
-            yield "pause" if new.paused else "resume", (old.name,)
+        if new.is_resumed != old.is_resumed:
+            yield "resume" if new.is_resumed else "pause", (old.name,)
         if new.replicas != old.replicas and old.kind != "DaemonSet":
             yield "scale", (old.name, new.replicas)
         variables = [name for name, value in new.env.items() if value != old.env.get(name)]

@@ -70,8 +70,8 @@ def _diff_views(before: ClusterView, after: ClusterView) -> Iterator[Step]:
             yield steps.DeleteNode(node.name, node.address)
     for old in before.workloads:
         new = after.workload(old.name) or old
-        if old.name == CENTRAL and new.paused != old.paused:
-            yield (steps.PauseRollout if new.paused else steps.ResumeRollout)(CENTRAL)
+        if old.name == CENTRAL and new.is_resumed != old.is_resumed:
+            yield (steps.ResumeRollout if new.is_resumed else steps.PauseRollout)(CENTRAL)
         if old.name == CENTRAL and new.replicas != old.replicas:
             yield steps.Scale(CENTRAL, new.replicas)
         for name in ("NODE_IPS", "OVN_DB_IPS"):

@@ -67,7 +67,10 @@ def _describe_workload_change(names: Sequence[str], options: dict[str, str]) -> 
             return "restart_rollout", (_KINDS[kind], workload)
         case ["patch", kind, workload] if kind in _KINDS:
             with suppress(ValueError, LookupError, TypeError):
-                return "patch_rollout", (workload, json.loads(options["patch"])["spec"]["minReadySeconds"])
+                spec = json.loads(options["patch"])["spec"]
+                if "paused" in spec:  # This also starts or ends a hold of the rollout.
+                    return "pause" if spec["paused"] else "resume", (workload,)
+                return "patch_rollout", (workload, spec["minReadySeconds"])
     return None
 
 

@@ -1,0 +1,80 @@
+"""Check the hold of a rollout against the real Deployment and ReplicaSet controllers.
+
+There is no kubelet, so the test marks each pod as Ready, with a time that is long enough ago for a delay of 30 s.
+"""
+
+from __future__ import annotations
+
+import time
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from harness.cluster import rollout_hold, saved_fields
+from tests.support.lab import real_kubernetes
+
+pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
+
+REPLICAS = 4
+
+
+@pytest.fixture(scope="module")
+def server():
+    with real_kubernetes.start_api_server() as started:
+        yield started
+
+
+class Rollout:
+    """A Deployment with the strategy of ovn-central, whose paused template has changed."""
+
+    def __init__(self, server, name):
+        self.server, self.name = server, name
+        self.path = f"/apis/apps/v1/namespaces/default/deployments/{name}"
+        template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "c", "image": "old"}]}}
+        spec = {"replicas": REPLICAS, "selector": {"matchLabels": {"app": name}}, "template": template}
+        spec |= {"minReadySeconds": 30, "strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}}
+        server.request("POST", self.path.rpartition("/")[0], {"metadata": {"name": name}, "spec": spec})
+        self.settle(available=REPLICAS)
+        self.patch({"spec": {"paused": True, "template": {"spec": {"containers": [{"name": "c", "image": "new"}]}}}})
+
+    def patch(self, patch):
+        self.server.request("PATCH", self.path, patch)
+
+    def settle(self, *, available, updated=None):
+        """Mark new pods as Ready until the Deployment has these counts, and return it."""
+        expected = {"replicas": REPLICAS, "readyReplicas": REPLICAS, "availableReplicas": available}
+        expected |= {} if updated is None else {"updatedReplicas": updated}
+        deadline = time.monotonic() + real_kubernetes.TIMEOUT_SECONDS
+        while True:
+            self._mark_pods_ready()
+            item = self.server.get(self.path)
+            expected["observedGeneration"] = item["metadata"]["generation"]
+            if all(item["status"].get(key, 0) == value for key, value in expected.items()):
+                return item
+            assert time.monotonic() < deadline, item["status"]
+            time.sleep(0.05)
+
+    def _mark_pods_ready(self):
+        since = (datetime.now(UTC) - timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": since}]}
+        pods = "/api/v1/namespaces/default/pods"
+        for pod in self.server.get(f"{pods}?labelSelector=app%3D{self.name}")["items"]:
+            if pod["status"]["phase"] == "Pending":
+                self.server.request("PATCH", f"{pods}/{pod['metadata']['name']}/status", {"status": status})
+
+
+def test_hold_replaces_first_pod_and_pause_restores_settings(server):
+    rollout = Rollout(server, "held")
+    rollout.patch(rollout_hold.build_hold_patch(600))
+    # The new pod is Ready but not available, so maxUnavailable lets the controller delete no other pod.
+    held = rollout.settle(available=REPLICAS - 1, updated=1)
+    rollout.patch(rollout_hold.build_pause_patch(saved_fields.read(held["metadata"])))
+    paused = rollout.settle(available=REPLICAS, updated=1)
+    assert (paused["spec"]["minReadySeconds"], paused["spec"]["progressDeadlineSeconds"]) == (30, 600)
+    assert saved_fields.read(paused["metadata"]) == {}
+
+
+def test_resume_without_hold_replaces_every_pod(server):
+    rollout = Rollout(server, "resumed")
+    rollout.patch({"spec": {"paused": False}})
+    assert rollout.settle(available=REPLICAS, updated=REPLICAS)["spec"]["minReadySeconds"] == 30
