@@ -83,7 +83,7 @@ def _format_note(note: str) -> str:
     match = HELM_COMMAND.search(note)
     if match is None:
         return escape_prose(note)
-    return f"{escape_prose(note[: match.start()])} {inline_code(clean(note[match.start() :]))}"
+    return f"{escape_prose(note[: match.start()])} {inline_code(clean(note[match.start() :]))}".lstrip()
 
 
 def _safety_section(plan: Plan) -> list[str]:

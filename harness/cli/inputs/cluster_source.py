@@ -161,9 +161,9 @@ class ClusterSource:
         files = ["FILE" if path == "-" else path for path in paths]
         text = [*given("node_ips", "namespace", "kubernetes", "kube_ovn"), *files]
         if self.backend is None:
-            return replace(
-                suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME")), for_read_commands=text
-            )
+            unnamed = suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME"))
+            # The Helm command has its own placeholder, which the shell refuses.
+            return replace(unnamed, for_read_commands=text, for_helm=())
         backend = [] if self.backend == DEFAULT_BACKEND else ["--backend", self.backend]
         lab = [*backend, *given(*LAB_OPTIONS), *text]
         return suggestions.ClusterArguments(text if files else lab, lab)

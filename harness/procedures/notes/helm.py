@@ -20,19 +20,20 @@ from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
 from harness.procedures import steps
 
 _PURPOSE = (
-    "Helm's last revision may have an earlier member list, which a rollback would restore. That includes the automatic "
-    "rollback of a failed --atomic upgrade. The command below stores the current list, and keeps all other values. "
+    "run the Helm command below right after the change. It stores the member list, and keeps all other values. "
+    "Without it, a rollback restores the list of Helm's last revision, as a failed --atomic upgrade does. "
     "If Helm reports a conflict, the list does not match the cluster, so do not force the upgrade"
 )
+_POSTPONEMENT = "To postpone a restart, postpone the command, and do not upgrade or roll back the release until then"
 
 
 def describe_helm_upgrade(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> Iterator[str]:
-    """Yield the notes for a cluster with ``members`` after the steps ``planned``. The last ends with the command."""
+    """Yield the notes for a cluster with ``members`` after the steps ``planned``. The last one is the command."""
     installed = find_installed_chart(view)
     yield _PURPOSE
     yield _describe_restarts(view, installed, members, planned)
     yield _describe_source(installed)
-    yield f"right after the change, run: {format_upgrade(installed, members)} {CONTEXT_OPTION}"
+    yield f"{format_upgrade(installed, members)} {CONTEXT_OPTION}"
 
 
 def _describe_restarts(
@@ -51,8 +52,8 @@ def _describe_restarts(
     if view.workload(DPDK_DAEMONSET) is not None:
         restarts.append(f"{DPDK_DAEMONSET} if it has another list, which interrupts the traffic of each DPDK node")
     if not restarts:
-        return "The command restarts no pod, unless Helm reverts a manual change of a workload"
-    return f"The command restarts the pods of {'. It also restarts '.join(restarts)}"
+        return "the Helm command restarts no pod, unless Helm reverts a manual change of a workload"
+    return f"the Helm command restarts the pods of {'. It also restarts '.join(restarts)}. {_POSTPONEMENT}"
 
 
 def _list_outdated_workloads(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> list[str]:
@@ -69,7 +70,7 @@ def _list_outdated_workloads(view: ClusterView, members: Sequence[str], planned:
         elif isinstance(step, steps.UpgradeChart):
             lists.clear()
     # Another order of the same addresses also changes the template.
-    return [name for name, listed in lists.items() if listed != join_list(members)]
+    return [name for name, listed in lists.items() if listed != join_list(tuple(members))]
 
 
 def _describe_source(installed: InstalledChart) -> str:
@@ -80,13 +81,14 @@ def _describe_source(installed: InstalledChart) -> str:
         f"CHART ({CHART_V1} or {CHART_V2})": installed.chart,
         "CHART_VERSION": installed.version,
     }
-    sentences = []
-    if unknown := [name for name, value in variables.items() if not value]:
-        sentences.append(f"Set these shell variables as in the list of your Helm releases: {', '.join(unknown)}")
     # An upgrade with another chart would replace the release's objects, and the values would have other keys.
-    expected = f"{installed.chart or 'CHART'}-{installed.version or 'CHART_VERSION'}"
-    sentences.append(
-        f"The command assumes that the release has the chart {expected}, from a repository named {REPOSITORY}. "
-        "For another version or source, edit the command. If Kube-OVN is a subchart, set the list in its parent instead"
-    )
+    sentences = [
+        "compare the Helm command with the release's chart and version (helm list --all-namespaces)",
+        f"It assumes a chart repository named {REPOSITORY}",
+        "If Kube-OVN is a subchart, set the list in its parent instead",
+    ]
+    if unknown := [name for name, value in variables.items() if not value]:
+        sentences.append(f"Set these shell variables from that output: {', '.join(unknown)}")
+    if not installed.chart:
+        sentences.append("The command has the keys of both charts, and each chart ignores the other's")
     return ". ".join(sentences)

@@ -7,6 +7,8 @@ import re
 
 import pytest
 
+from tests.support.cli import ovnswap
+from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.operations.operators import Operators
 from tests.support.views import names_of
 
@@ -64,3 +66,18 @@ def test_continued_run_ends_with_actual_list(operators: Operators, step: str, co
     view = operators.lab.view()
     assert view.node(member).address in view.node_ips
     assert find_reminders(result.output) == [view.node_ips]
+
+
+@pytest.mark.parametrize("command", ["plan", "check"])
+def test_helm_command_has_context_only_if_cluster_is_named(operators: Operators, tmp_path, command: str) -> None:
+    labels = {"app.kubernetes.io/managed-by": "Helm"}
+    annotations = {"meta.helm.sh/release-name": "overlay", "meta.helm.sh/release-namespace": "releases"}
+    metadata = {"labels": labels, "annotations": annotations}
+    operators.lab.kube.store.patch("Deployment", "kube-system", "ovn-central", {"metadata": metadata})
+    (tmp_path / "cluster.txt").write_text(create_fake_kubectl(operators.lab, tmp_path).collect(timeout=300).stdout)
+    outputs = operators.type(command, *REPLACE), ovnswap(command, *REPLACE, str(tmp_path / "cluster.txt"))
+    live, from_file = (re.search("(?m)^note: +(helm upgrade .*) --kube-context (.*)", item.stdout) for item in outputs)
+    assert live[1] == from_file[1]
+    assert live[1].startswith("helm upgrade overlay kubeovn/kube-ovn -n releases ")
+    assert live[2].startswith("lab --kubeconfig ")
+    assert from_file[2].startswith('"${CONTEXT:?')
