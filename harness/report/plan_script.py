@@ -38,6 +38,7 @@ from harness.procedures.steps import (
 from harness.procedures.steps.projection import project_views
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.exports.cluster_identity import ClusterIdentity
+from harness.report.exports.known_members import CHECK_FUNCTION, format_member_assignments
 from harness.report.exports.rollback import (
     Rollback,
     describe_reverse_plan_limits,
@@ -151,12 +152,16 @@ def render_script(
     record += [f"steps={len(safe)} unsafe=' {' '.join(map(str, unsafe))} ' run=$(date +%Y%m%d-%H%M%S)-$$"]
     commands = step_calls(plan.steps, view)
     stop_handler = _select_stop_handler(plan)
-    used = (*commands, _PIN_CALL, stop_handler)
+    members_check = "" if _is_verbatim(plan.steps) else CHECK_FUNCTION
+    used = (*commands, _PIN_CALL, stop_handler, members_check)
     helpers = required_functions(used, can_split_leaders=bool(isolated_addresses(plan.steps)))
     # The other variables may be looked up in the cluster, so they are set after it has been verified.
     namespace, *variables = variable_assignments(plan.steps, view)
     body = [helpers, namespace, *_identity_assignments(plan, view), *record]
     body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
+    body.append(f"members_check={word(members_check)} is_checked='' has_passed=''")
+    if members_check:
+        body += format_member_assignments(plan.steps, view)
     body += _permission_assignments("\n".join([helpers, *commands]))
     if cleanup_steps := _find_cleanup_steps(plan):
         body.append(f"cleanup_steps={word(cleanup_steps)}")

@@ -25,6 +25,28 @@ check_strategy() (
   fail "maxSurge/maxUnavailable of ovn-central is $found, and must be 0/1"
 )
 
+# check_members: fail with code 3 if the members have changed since the plan was
+# created. Its steps would then write outdated address lists.
+check_members() (
+  listed=$(until_so 30 NODE_IPS cannot_read_ips && ips) || exit 1
+  found=$(echo "$listed" | tr , ' '
+    for db in nb sb; do ask "$db" | read_raft members; done)
+  for ip in $found; do
+    case " $known_ips " in *" $ip "*) continue ;; esac
+    say "NOT DONE: the plan is outdated (it does not know the member $ip)"
+    exit 3
+  done
+  for ip in $kept_ips; do
+    echo "$found" | tr ' ' '\n' | grep -Fqx "$ip" && continue
+    say "NOT DONE: the plan is outdated ($ip is no longer a member)"
+    exit 3
+  done
+)
+
+cannot_read_ips() (
+  found=$(ips 2>&1) || query_failed "$found"
+)
+
 # confirm IPS: verify that NODE_IPS is still IPS, and that all are members.
 confirm() (
   [ "$(ips)" = "$1" ] || fail "NODE_IPS is $(ips), expected $1"

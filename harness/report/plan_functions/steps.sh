@@ -34,7 +34,7 @@ step() {
   title=$2 started=$next
   shift 2
   say "step $next: $title"
-  verify_cluster && { [ -z "$changes" ] || check_lock; } &&
+  verify_cluster && { [ -z "$changes" ] || { check_lock && recheck; }; } &&
     { note running; pinned "$@"; } &&
     next=$((next + 1)) && return 0
   stopped $?
@@ -42,11 +42,23 @@ step() {
   exit 1
 }
 
+# recheck: run $members_check once after each prompt or stop, during which
+# another operator may have changed the members.
+recheck() {
+  [ -n "$members_check" ] && [ -z "$is_checked" ] || return 0
+  pinned "$members_check" || return
+  is_checked=yes has_passed=yes
+}
+
 # stopped CODE: report where the script stopped and how to resume. Exit code 3
 # means that a new plan is required.
 stopped() {
-  [ -z "$on_stop" ] || "$on_stop"
-  note stopped
+  is_checked=''
+  # An outdated script that has changed nothing must not touch the cluster.
+  if [ "$1" != 3 ] || [ -z "$members_check" ] || [ -n "$has_passed" ]; then
+    [ -z "$on_stop" ] || "$on_stop"
+    note stopped
+  fi
   case $unsafe in
     *" $next "*) say 'It is not safe to stop here. Continue soon.' ;;
   esac
@@ -131,7 +143,7 @@ phase() {
   # Check these first, so that a refusal is not recorded as a stopped run.
   if { [ -n "$changes" ] || { check_permissions && check_lock; }; } &&
     { [ "$1" -lt "$next" ] || person "$2"; }; then
-    changes=yes
+    changes=yes is_checked=''
     return 0
   fi
   case $- in *i*) return 1 ;; esac
