@@ -8,18 +8,26 @@ from __future__ import annotations
 import getpass
 import json
 import os
-from collections.abc import Iterable, Mapping
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
 ABORTED = "aborted"
 """The state of a run that did not succeed, and has nothing left to resume."""
+
+NO_EFFECT, PREPARED, STARTED, KICKED = "none", "prepared", "started", "kicked"
+"""The effects of a run, in order.
+
+``prepared`` means that it has only renamed leftover files on the new node. ``started`` is stored before any other
+change, and ``kicked`` after the first kick of the old node.
+"""
 
 ONLINE, OFFLINE = "online", "offline"
 """The methods of a restore."""
@@ -99,6 +107,10 @@ class RunRecord:
     """The procedure's own steps that have not finished, each as JSON. A command has only its title."""
     is_cleaned_up: bool = False
     """Whether an abort has started the procedure's cleanup steps."""
+    effect: str = ""
+    """How far the run, or a run that it continues, has changed the cluster. Older records and ``plan.sh`` lack it."""
+    gone_but_ready: tuple[str, ...] = ()
+    """The entries of ``gone`` whose nodes were Ready when the run started, so that only their files were given up."""
 
     @property
     def progress(self) -> dict[str, Any]:
@@ -146,7 +158,9 @@ class RunRecord:
 
 
 _FIELD_NAMES = frozenset(field.name for field in fields(RunRecord))
-_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps")
+_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps", "gone_but_ready")
+_PREPARATION_STEP = re.compile(r"[1-4]/\d+ (check nb and sb|back up|check that the copy|clear the files) ")
+"""Matches the first steps of a guarded plan, which change no member, as stored by releases without ``effect``."""
 _PROGRESS_FIELDS = (
     "backup_digest",
     "method",
@@ -185,6 +199,33 @@ def load(text: str) -> tuple[RunRecord, ...]:
         with suppress(TypeError, ValueError, AttributeError):
             records.append(from_dict(item))
     return tuple(records)
+
+
+def close_unchanged_runs(records: Sequence[RunRecord], active_run_id: str = "") -> tuple[RunRecord, ...]:
+    """Return ``records`` with the state ``aborted`` for each run that ended or was killed before its first change.
+
+    The run ``active_run_id`` still holds the lock, so it stays open.
+    """
+    result = []
+    for index, record in enumerate(records):
+        is_closed = record.is_open and record.run_id != active_run_id and _has_no_effect(record, records[:index])
+        result.append(replace(record, state=ABORTED, effect=NO_EFFECT, pending_steps=()) if is_closed else record)
+    return tuple(result)
+
+
+def _has_no_effect(record: RunRecord, earlier: Sequence[RunRecord]) -> bool:
+    """Check whether the run changed nothing. For a record without ``effect``, only its step can show that."""
+    if record.effect:
+        return record.effect == NO_EFFECT
+    # A user's procedure can run commands before these steps. A restore records its progress in other fields.
+    if record.procedure != ProcedureName.GUARDED or record.steps_from or record.verb == PlanVerb.RESTORE:
+        return False
+    # A run that continues another one starts with the same steps, but is responsible for the earlier changes.
+    if record.back or record.replaced_databases or "resume" in str(record.command).split():
+        return False
+    if any(run.state == CONTINUED and _takes_over(record, run) for run in earlier):
+        return False
+    return _PREPARATION_STEP.match(str(record.step)) is not None
 
 
 def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
@@ -226,21 +267,35 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
     kept = []
     for record in records:
         if record.run_id == new.run_id:
-            continue
-        nodes = {new.node, new.spare} - {""}
-        if new.verb in (PlanVerb.REPAIR, PlanVerb.RECOVER) and record.verb in (
-            PlanVerb.REMOVE,
-            PlanVerb.ADD,
-            PlanVerb.REPLACE,
-        ):
-            nodes &= {record.node} if new.verb == PlanVerb.REPAIR and record.verb != PlanVerb.ADD else set()
-        nodes.update(new.gone)
-        is_related = not nodes.isdisjoint({record.node, record.spare})
-        is_taken_over = (is_related or _supersedes_earlier_runs(new)) and not record.replaced_databases
-        if record.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            is_taken_over |= new.verb in (PlanVerb.RECOVER, record.verb)
-        kept.append(replace(record, state=CONTINUED, pending_steps=()) if record.is_open and is_taken_over else record)
+            new = _inherit_effect(new, record)
+        elif record.is_open and _takes_over(new, record):
+            new = _inherit_effect(new, record)
+            kept.append(replace(record, state=CONTINUED, pending_steps=()))
+        else:
+            kept.append(record)
     return (*kept, new)
+
+
+def _takes_over(new: RunRecord, record: RunRecord) -> bool:
+    """Check whether the run ``new`` continues the earlier run ``record``. See :func:`upsert_record`."""
+    if record.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER) and new.verb in (PlanVerb.RECOVER, record.verb):
+        return True
+    nodes = {new.node, new.spare} - {""}
+    is_membership_change = record.verb in (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE)
+    if new.verb in (PlanVerb.REPAIR, PlanVerb.RECOVER) and is_membership_change:
+        nodes &= {record.node} if new.verb == PlanVerb.REPAIR and record.verb != PlanVerb.ADD else set()
+    nodes.update(new.gone)
+    is_related = not nodes.isdisjoint({record.node, record.spare})
+    return (is_related or _supersedes_earlier_runs(new)) and not record.replaced_databases
+
+
+def _inherit_effect(new: RunRecord, earlier: RunRecord) -> RunRecord:
+    """Return ``new`` with at least the effect of ``earlier``, which it replaces or continues."""
+    if earlier.effect == KICKED and earlier.words == new.words:
+        return replace(new, effect=KICKED)
+    if new.effect not in (NO_EFFECT, PREPARED) or earlier.effect == NO_EFFECT:
+        return new
+    return replace(new, effect=PREPARED if earlier.effect == PREPARED else STARTED)
 
 
 def current_user() -> str:

@@ -1,20 +1,69 @@
-"""Check whether an unfinished run has work left, and name the commands that end it."""
+"""Decide whether a recorded run is open, and name the commands that end it.
+
+:func:`classify_run` is the rule for every command. A run that changed nothing does not get that far, because
+:func:`harness.cluster.run_record.close_unchanged_runs` closes it whenever the records are read.
+"""
 
 from __future__ import annotations
+
+from enum import Enum
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.run_record import RunRecord
+from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.run_record import KICKED, PREPARED, RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
 from harness.operations._deleted_nodes import with_inferred_address
+from harness.operations._returned_nodes import without_returned_nodes
 from harness.operations.custom.step_records import find_author
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
+
+
+class RunState(Enum):
+    """The state of a run that did not finish. The value completes the sentence "the run did not finish, but"."""
+
+    OPEN = "it can be resumed"
+    ONLY_PREPARED = "it has only prepared the new node"
+    REVERSED = "none of its changes is in effect"
+    COMPLETED = "it has no steps left"
+
+
+def classify_run(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> RunState:
+    """Return the state of the unfinished run ``record``.
+
+    A run is open from its first change. Runbooks and printed commands record no run, so only the cluster can show that
+    they have reversed or completed it. In doubt, the run is open.
+    """
+    if (state := classify_without_plan(record, view)) is not None:
+        return state
+    try:
+        request = PlanRequest.from_record(update_record(record, view))
+        build_reference_plan(request, with_backups(view, view.runs or [record]), inspect_files)
+    except NothingToDo:
+        return RunState.COMPLETED
+    except OvnswapError:
+        return RunState.OPEN
+    return RunState.OPEN
+
+
+def classify_without_plan(record: RunRecord, view: ClusterView) -> RunState | None:
+    """Return the state of ``record``, or None if it is open or completed. Only a plan can tell those apart."""
+    # Only the run itself knows whether the restored data is complete, and whether a user's own steps have run.
+    if record.verb == PlanVerb.RESTORE or record.replaced_databases or PendingSteps.from_record(record).has_work(view):
+        return RunState.OPEN
+    if record.effect == PREPARED:
+        return RunState.ONLY_PREPARED
+    return RunState.REVERSED if _is_reversed(record, view) else None
+
+
+def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
+    """Return ``record`` with the arguments that continue it, now that nodes may have been deleted or have returned."""
+    return without_returned_nodes(with_inferred_address(record, view), view)
 
 
 def resume_advice(record: RunRecord) -> str:
@@ -34,18 +83,17 @@ def list_member_names(view: ClusterView, database: Database) -> set[str]:
     return {view.name_at(host) for host in health.member_hosts(view, database)}
 
 
-def is_undone(record: RunRecord, view: ClusterView) -> bool:
-    """Check whether nothing of the unfinished membership change ``record`` is in effect.
+def _is_reversed(record: RunRecord, view: ClusterView) -> bool:
+    """Check whether nothing of the membership change ``record`` is in effect.
 
-    An undo command or an older runbook that reverses the change does not close the record. Resuming that run would
-    make the whole change again. Health is not required, so that a later failure does not bring the run back.
+    Resuming that run would make the whole change again. Health is not required, so that a later failure does not bring
+    the run back.
     """
-    if record.verb not in MEMBERSHIP_VERBS or PendingSteps.from_record(record).has_work(view):
+    if record.verb not in MEMBERSHIP_VERBS:
         return False
     old, new = find_changed_nodes(record)
-    # The built-in replacement has both nodes as members only while the rollout is paused. Otherwise, the new node was
-    # added by a later change.
-    if old and record.procedure == ProcedureName.GUARDED:
+    # Only a later change can have added a kicked node again. That change has also decided whether the new node stays.
+    if record.effect == KICKED:
         new = ""
     for database in DATABASES:
         members = list_member_names(view, database)
@@ -57,32 +105,3 @@ def is_undone(record: RunRecord, view: ClusterView) -> bool:
     if rollout_order.outdated_pods(view, central):
         return False
     return [check.verdict for check in check_drift(view)] == [OK]
-
-
-def is_reversed(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
-    """Check whether the run ``record`` had changed the cluster, and none of its changes is in effect anymore.
-
-    A run that stopped during its checks and backups is not reversed, and can be resumed.
-    """
-    number = record.step.partition("/")[0]
-    if not number.isdecimal() or not is_undone(record, view):
-        return False
-    try:
-        # The cluster is in its original state, so this plan starts like that of the run.
-        plan = build_reference_plan(PlanRequest.from_record(record), view, inspect_files)
-    except OvnswapError:
-        return False
-    finished_steps = plan.steps[: int(number) - 1]
-    return any(not (step.read_only or step.on_node) for step in finished_steps)
-
-
-def has_work_left(record: RunRecord, view: ClusterView, inspect_files: FileInspector) -> bool:
-    """Check whether the unfinished run ``record`` may still have steps to run."""
-    if is_undone(record, view):
-        return False
-    try:
-        view = with_backups(view, [record])
-        build_reference_plan(PlanRequest.from_record(with_inferred_address(record, view)), view, inspect_files)
-    except OvnswapError as error:
-        return not isinstance(error, NothingToDo) or bool(record.pending_steps)
-    return True

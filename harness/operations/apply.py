@@ -12,11 +12,12 @@ from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, STOPPED, RunRecord, unfinished
+from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, STOPPED, RunRecord, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
 from harness.operations._logs.evidence import add_evidence
+from harness.operations._run_effect import EffectRecorder
 from harness.operations.backups.port_checks import add_port_preview
 from harness.operations.backups.rebuild_progress import ProgressRecorder, add_initial_progress
 from harness.operations.backups.restore_difference import with_comparison
@@ -163,13 +164,13 @@ class LockedCluster:
         journal.control, control.is_continuation = control, has_started
         if should_stop is not None:
             control.custom_stop_condition = lambda now: until if should_stop(now, plan) else ""
-        record = replace(create_run_record(settings, plan, view), back=back)
+        record = replace(
+            create_run_record(settings, plan, view), back=back, effect=_select_initial_effect(has_started=has_started)
+        )
         record = add_initial_progress(record, plan, view, is_resumed=request.is_resumed)
         own_steps = StepRecorder(record, plan, view, request.pending, self._save_pending_steps)
         record = own_steps.update(record)
-        journal.run_fields = {**record.as_dict(), "cluster": executor.installation.uid, "plan": plan.as_dict()}
-        if settings.accepted:
-            journal.run_fields["accepted"] = [str(item) for item in settings.accepted]
+        self._describe_run_in_journal(record, plan)
         earlier_runs = self.lock.runs
         if not plan.refusals:
             self.lock.save_record(record)
@@ -182,9 +183,11 @@ class LockedCluster:
             reporter = self._callbacks.reporter(plan, control, view, journal.path)
             writes = WriteProbe(cast(LabExecutor, executor), self.lock.run_id, run_in, self.lock.check)
             inner = cast(LabExecutor, executor) if skips_probe else writes
-            progress = ProgressRecorder(inner, record, self._save_progress)
+            effects = EffectRecorder(inner, plan, record.effect, self._save_effect)
+            progress = ProgressRecorder(effects, record, self._save_progress)
 
             def watch(event: Progress) -> None:
+                effects.watch(event)
                 progress.watch(event)
                 own_steps.watch(event)
 
@@ -204,6 +207,13 @@ class LockedCluster:
         checked = replace(outcome, error=outcome.error or own_steps.check_end(last_view))
         checked = self._record_end(own_steps.update(progress.record), checked)
         return outcome if back else checked  # The caller of a rollback runs the cleanup steps that are still pending.
+
+    def _describe_run_in_journal(self, record: RunRecord, plan: Plan) -> None:
+        """Set the fields of the journal's ``run`` event."""
+        fields = {**record.as_dict(), "cluster": self.executor.installation.uid, "plan": plan.as_dict()}
+        if self._settings.accepted:
+            fields["accepted"] = [str(item) for item in self._settings.accepted]
+        self._journal.run_fields = fields
 
     def _record_end(self, record: RunRecord, outcome: RunOutcome) -> RunOutcome:
         """Store the final record. If ``ovnswap abort`` has stopped the run, also run the plan's cleanup steps."""
@@ -235,16 +245,32 @@ class LockedCluster:
         self._journal.record("progress", progress={"pending_steps": record.pending_steps})
         self.lock.save_record(record)
 
+    def _save_effect(self, effect: str) -> None:
+        """Store the run's effect. Raise :class:`StepFailed` if the Lease does not show the start of a change."""
+        record = replace(next(run for run in self.lock.runs if run.run_id == self.lock.run_id), effect=effect)
+        self._journal.record("progress", progress={"effect": effect})
+        if effect == KICKED:  # The run stays open without this value, so do not stop it between two kicks.
+            self.lock.save_record(record)
+        else:
+            why = "without it, an interrupted run could not be resumed"
+            self._save_durably(record, lambda stored: stored.effect in (effect, STARTED, KICKED), why)
+
     def _save_progress(self, record: RunRecord) -> None:
         """Store ``record`` in the journal and the Lease. Raise :class:`StepFailed` if the Lease is not updated."""
         self._journal.record("progress", progress=record.progress)
+        if record.effect == NO_EFFECT:  # Progress is saved just before a change, and must never be in a closed record.
+            record = replace(record, effect=STARTED)
+        why = "without it, a resumed run could replace the data twice"
+        self._save_durably(record, lambda stored: stored.progress == record.progress, why)
+
+    def _save_durably(self, record: RunRecord, is_current: Callable[[RunRecord], bool], why: str) -> None:
+        """Write ``record`` until the Lease has a version that ``is_current`` accepts, or raise :class:`StepFailed`."""
         for _ in range(_SAVE_ATTEMPTS):
             self.lock.save_record(record)
             stored = connection.read_lock(self.executor)[1]
-            if any((run.run_id, run.progress) == (record.run_id, record.progress) for run in stored):
+            if any(run.run_id == record.run_id and is_current(run) for run in stored):
                 return
             self.lock.check()
-        why = "without it, a resumed run could replace the data twice"
         raise StepFailed("failed to record the progress in the Lease", why=why, todo="rerun this command")
 
     def _plan_and_confirm(
@@ -335,6 +361,11 @@ class LockedCluster:
                 self._callbacks.on_message(f"waiting up to {timeout + backoff:.0f} s: {plan.refusals[0].seen}")
             has_notified = True
             self.executor.sleep(2.0)
+
+
+def _select_initial_effect(*, has_started: bool) -> str:
+    """Return the effect of a new record. A run that continues a change is open, even before it changes anything."""
+    return STARTED if has_started else NO_EFFECT
 
 
 def _check_stall_limit(settings: RunSettings, request: PlanRequest) -> None:

@@ -20,7 +20,8 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, WaitTimeout
-from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node, with_inferred_address
+from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node
+from harness.operations._unfinished_runs import update_record
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.backups.rebuild_progress import REBUILD_VERBS
 from harness.operations.callbacks import Callbacks
@@ -28,6 +29,7 @@ from harness.operations.connection import ClusterRef
 from harness.operations.custom.cleanup import Cleanup, warn_before_rollback
 from harness.operations.custom.step_records import explain_pending_steps, find_author
 from harness.operations.history import (
+    RunClosed,
     describe_run,
     find_run_to_resume,
     last_unfinished_run,
@@ -119,7 +121,7 @@ def resume_change(
             if journal_record is not None and record.verb == PlanVerb.RESTORE:
                 record = _find_current_record(locked, record)
             _require_new_node(record, view)
-            record = with_inferred_address(record, view)
+            record = _update_record(record, view, notify)
             record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)
             request = request_to_continue(
                 record, procedure, f"resume {word(str(journal))}" if journal_record else "resume"
@@ -137,6 +139,15 @@ def resume_change(
             return result
     except DryRunFinished as dry_run:
         return ChangeResult(ResultKind.DRY_RUN, checks=dry_run.checks)
+
+
+def _update_record(record: RunRecord, view: ClusterView, notify: Callable[[str], None]) -> RunRecord:
+    """Return the record with which the run continues, and report each ``--gone`` that no longer applies."""
+    updated = update_record(record, view)
+    for name in record.gone:
+        if name not in updated.gone:
+            notify(f"note: --gone {word(name)} no longer applies, because that node may have returned since the run")
+    return updated
 
 
 def _resume(
@@ -223,12 +234,17 @@ def abort_inactive_run(
                 return result
             if back and not record.back:
                 _require_old_node(record, current)
-            record = with_inferred_address(record, current)
+            record = _update_record(record, current, notify)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
             if back or record.back:
                 warn_before_rollback(locked.executor, record, procedure, notify)
             result = _abort(locked, record, recorded, notify, back=back, accept_stall=accept_stall, reconcile=reconcile)
             return _clean_up(locked, record, result, procedure, settings, notify, back=back or record.back)
+    except RunClosed as closed:
+        if back and not closed.has_rollback:
+            raise
+        notify(f"nothing to do: {closed.seen} ({closed.why})")
+        return ChangeResult(ResultKind.NOTHING_TO_DO)
     except DryRunFinished as dry_run:
         return ChangeResult(ResultKind.DRY_RUN, checks=dry_run.checks)
 
@@ -340,7 +356,8 @@ def _abort_rebuild(
     if back or not has_changed_cluster(record, view):
         return None
     notify(f"finishing the run, because it has no safe point left: {describe_run(record)}")
-    return ChangeResult(ResultKind.PLAN_RAN, locked.run_plan(PlanRequest.from_record(record), timeout=SETTLE_TIMEOUT))
+    request = PlanRequest.from_record(_update_record(record, view, notify))
+    return ChangeResult(ResultKind.PLAN_RAN, locked.run_plan(request, timeout=SETTLE_TIMEOUT))
 
 
 def _require_new_node(record: RunRecord, view: ClusterView) -> None:

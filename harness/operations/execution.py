@@ -13,6 +13,7 @@ from harness.cluster.client_history import Client
 from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
+from harness.operations._returned_nodes import select_ready_nodes
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
@@ -201,9 +202,11 @@ class RunJournal(FileJournal):
 
 def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> RunRecord:
     """Return the record of a run that is about to start."""
+    request_fields = record_fields_for_plan(plan)
     return RunRecord(
         run_id=settings.run_id,
-        **record_fields_for_plan(plan),
+        **request_fields,
+        gone_but_ready=select_ready_nodes(request_fields["gone"], view),
         command=settings.command,
         digest=plan.digest,
         who=current_user(),

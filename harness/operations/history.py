@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, NodeFiles, run_record
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster.database_copy import all_copies, copies_ahead, with_backups
+from harness.cluster.database_copy import FileInspector, all_copies, copies_ahead, with_backups
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.missing_files import find_members_without_file, with_missing_files
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
+from harness.cluster.run_record import ABORTED, DONE, NO_EFFECT, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
-from harness.operations._unfinished_runs import has_work_left, is_reversed, is_undone
+from harness.operations._unfinished_runs import RunState, classify_run, classify_without_plan, update_record
 from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.operations.custom.step_records import find_author
 from harness.procedures.advice.bootstrap import compact_before_start
@@ -117,12 +117,12 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(
             describe_run(record), f"check the terminal in which {SCRIPT_COMMAND} is running", (alternative,), live=True
         )
-    if is_undone(record, view):
+    view, read_files = with_backups(view, runs), cache(executor.files)
+    if classify_run(record, view, read_files) is not RunState.OPEN:
         return None
-    view = with_backups(view, runs)
     if (restore := find_unfinished_restore(view)) is not None:
         return _describe_stopped_restore(restore, view)
-    return _describe_stopped_change(with_inferred_address(record, view), view, executor)
+    return _describe_stopped_change(update_record(record, view), view, read_files)
 
 
 def _describe_stopped_restore(record: RunRecord, view: ClusterView) -> IncompleteChange:
@@ -136,17 +136,15 @@ def _describe_stopped_restore(record: RunRecord, view: ClusterView) -> Incomplet
     return IncompleteChange(f"{seen}; no data was changed", "ovnswap abort", alternative, nodes=nodes)
 
 
-def _describe_stopped_change(
-    record: RunRecord, view: ClusterView, executor: KubernetesExecutor
-) -> IncompleteChange | None:
-    """Return how to resume or roll back the run ``record``, or None if it has no work left."""
+def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: FileInspector) -> IncompleteChange:
+    """Return how to resume or roll back the open run ``record``."""
     option = procedure_option(find_author(record))
     try:
-        obstacle = _find_obstacle(record, view, executor)
-    except NothingToDo:  # The members are final, possibly because the change was completed manually.
-        if not (pending := PendingSteps.from_record(record)).has_work(view):
-            return None
-        record, obstacle = replace(record, said=f"these steps were not run: {pending.describe()}"), None
+        obstacle = _find_obstacle(record, view, read_files)
+    except NothingToDo:  # The members are final, so only the user's own steps can remain.
+        obstacle = None
+        if (pending := PendingSteps.from_record(record)).steps:
+            record = replace(record, said=f"these steps were not run: {pending.describe()}")
     except OvnswapError as error:
         obstacle = None if _needs_only_files(record, error.todo) else Remedy(error.todo or describe_impasse(view))
     # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
@@ -204,7 +202,7 @@ def _advise_on_failed_nodes(record: RunRecord, view: ClusterView) -> str:
     return f"start {join_names(down)} again; if it is permanently lost: ovnswap apply recover {gone}"
 
 
-def _find_obstacle(record: RunRecord, view: ClusterView, executor: KubernetesExecutor) -> Remedy | None:
+def _find_obstacle(record: RunRecord, view: ClusterView, read_files: FileInspector) -> Remedy | None:
     """Return the fix for the check that would refuse to resume ``record``, or None if the run can continue.
 
     The fix is empty if the plan passes its checks, but may time out at the same step.
@@ -212,7 +210,6 @@ def _find_obstacle(record: RunRecord, view: ClusterView, executor: KubernetesExe
     # Do not import a user's Python procedure just to show the status. Plan with the built-in procedure instead, which
     # has the same preflight checks.
     build = build_reference_plan if procedure_option(record.procedure) else build_plan
-    read_files = cache(executor.files)
     plan = build(PlanRequest.from_record(record), view, read_files)
     for check in plan.refusals:
         if not _needs_only_files(record, check.todo):
@@ -223,17 +220,16 @@ def _find_obstacle(record: RunRecord, view: ClusterView, executor: KubernetesExe
     return Remedy("") if any(step.pending(view) for step in timed_out) else None
 
 
+class RunClosed(NothingToDo):
+    """The last run did not finish, but has left no change to resume or to roll back."""
+
+    has_rollback = True
+    """Whether runs of that verb can be rolled back at all."""
+
+
 def last_unfinished_run(work: LockedCluster) -> RunRecord:
     """Return the run to resume or roll back. Raises :class:`NothingToDo` if the cluster has recorded none."""
-    record = run_record.unfinished(work.lock.runs)
-    # Ignore an older unfinished run whose work is already done. ``ovnswap status`` does not show that run, so the
-    # operator cannot mean it.
-    is_older = record not in work.lock.runs[-1:]
-    if record is not None and is_older and not has_work_left(record, work.executor.view(), work.executor.files):
-        record = None
-    if record is None:
-        raise NothingToDo("no unfinished run found on this cluster", todo="ovnswap status")
-    return record
+    return _select_run(work, work.lock.runs[-1:])
 
 
 def find_run_to_resume(work: LockedCluster) -> RunRecord:
@@ -242,17 +238,52 @@ def find_run_to_resume(work: LockedCluster) -> RunRecord:
     A restore advises resuming the change that preceded it. That must succeed even if Kubernetes has meanwhile
     completed the change's last rollout.
     """
-    record = run_record.unfinished(work.lock.runs)
-    changes = [run for run in work.lock.runs if run.verb != PlanVerb.RESTORE]
-    if record is not None and is_reversed(record, work.executor.view(), work.executor.files):
-        raise NothingToDo(
-            f"the run to {clean(record.words)} was rolled back",
-            why="none of its changes is in effect",
-            todo=f"to make that change again: ovnswap apply {PlanRequest.from_record(record).quoted_arguments}",
-        )
-    if record is not None and record in changes[-1:]:
-        return record
-    return last_unfinished_run(work)
+    return _select_run(work, [run for run in work.lock.runs if run.verb != PlanVerb.RESTORE][-1:])
+
+
+def _select_run(work: LockedCluster, latest: Sequence[RunRecord]) -> RunRecord:
+    """Return the open run, or a run in ``latest`` that is completed or only prepared.
+
+    ``ovnswap status`` shows neither of the latter, so the operator can mean such a run only if it is the latest.
+    """
+    runs = work.lock.runs
+    if (record := run_record.unfinished(runs)) is not None:
+        view = with_backups(work.executor.view(), runs)
+        if classify_without_plan(record, view) is RunState.REVERSED:
+            raise _report_closed_run(record, "was rolled back", why=RunState.REVERSED.value)
+        # The latest run needs no plan here. Planning can start helper pods, which would delay an urgent resume.
+        if record in latest or classify_run(record, view, work.executor.files) is RunState.OPEN:
+            return record
+    if runs and (runs[-1].state, runs[-1].effect) == (ABORTED, NO_EFFECT):
+        raise _report_closed_run(runs[-1], "is closed", why="it ended before its first change")
+    raise NothingToDo("no unfinished run found on this cluster", todo="ovnswap status")
+
+
+def _report_closed_run(record: RunRecord, result: str, *, why: str) -> RunClosed:
+    # The operator must decide again which nodes are gone, and which copy to keep.
+    request = PlanRequest.from_record(record)
+    if record.verb == PlanVerb.RECOVER:
+        request = replace(request, node="", gone=())
+    request = replace(request, offline=record.method == run_record.OFFLINE)
+    todo = f"if you still need that change, repeat it: ovnswap apply {request.quoted_arguments}"
+    error = RunClosed(f"the run to {clean(record.words)} {result}", why=why, todo=todo)
+    error.has_rollback = record.verb in MEMBERSHIP_VERBS
+    return error
+
+
+def read_current_runs(executor: KubernetesExecutor) -> tuple[RunRecord, ...]:
+    """Return the cluster's records. An unfinished run that is not open has the state ``aborted``."""
+    holder, runs = connection.read_lock(executor)
+    record = run_record.unfinished(runs)
+    if record is None or (holder is not None and holder.is_active and holder.run_id == record.run_id):
+        return runs
+    if record.command == SCRIPT_COMMAND and record.state == RUNNING:
+        return runs
+    try:
+        state = classify_run(record, with_backups(executor.view(), runs), executor.files)
+    except OvnswapError:  # The list of runs is also useful if the cluster cannot be inspected.
+        return runs
+    return tuple(replace(run, state=ABORTED) if run is record and state is not RunState.OPEN else run for run in runs)
 
 
 def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRequest:

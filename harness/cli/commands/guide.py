@@ -30,7 +30,7 @@ from harness.cluster.client_ports.problems import (
 from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.reversible import MEMBERSHIP_VERBS
-from harness.cluster.run_record import DONE, STOPPED, unfinished, utc_now
+from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply
@@ -190,6 +190,7 @@ class _Walkthrough:
             yield lambda _number, _step: None
             return
         lock, record = self.locked.lock, create_run_record(parsed_options.settings("kube"), plan, view)
+        record = replace(record, effect=STARTED)  # The record is first saved at a step that changes the cluster.
         if not any(isinstance(step, CompareBackup) for step in plan.steps):  # A new restore is tracked by its steps.
             record = add_initial_progress(record, plan, view, is_resumed=False)
         started: list[tuple[int, Step]] = []

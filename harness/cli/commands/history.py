@@ -13,9 +13,9 @@ from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import FILE, cluster_options, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, print_message, write
+from harness.cluster.run_record import NO_EFFECT
 from harness.errors import BadInput, parsing_file
-from harness.operations import connection
-from harness.operations.history import last_record, read_events
+from harness.operations.history import last_record, read_current_runs, read_events
 from harness.operations.settings import state_directory
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
@@ -85,7 +85,7 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
                 runs_by_id[record.run_id] = record
     if options.kube_context:
         with kubeconfig.open_cluster(options) as executor:
-            runs_by_id |= {entry.run_id: entry for entry in connection.read_lock(executor)[1]}
+            runs_by_id |= {entry.run_id: entry for entry in read_current_runs(executor)}
     records = sorted(runs_by_id.values(), key=lambda record: record.began or record.run_id)[-MAX_LISTED_RUNS:]
     if output_format == "json":
         write(
@@ -103,7 +103,8 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
                 "  " + clean(", ".join(filter(None, (record.began, origin, "in a lab" * is_lab_run(record.run_id)))))
             ]
         write("\n".join(lines), path)
-        unfinished = [record for record in records if record.is_open and record.run_id.startswith("kube-")]
+        changes = [record for record in records if record.run_id.startswith("kube-") and record.effect != NO_EFFECT]
+        unfinished = [record for record in changes if record.is_open]
         if unfinished and not options.kube_context:
             print_message(
                 "note: an unfinished run may have been completed from another machine; add --context NAME to check"

@@ -110,7 +110,9 @@ def read(api: ApiServerClient, namespace: str) -> LeaseHolder | None:
 def read_holder_and_runs(api: ApiServerClient, namespace: str) -> tuple[LeaseHolder | None, tuple[RunRecord, ...]]:
     """Return the holder, as :func:`read` does, and the cluster's recent runs from oldest to newest."""
     item = api.find("leases", "read_namespaced_lease", LEASE_NAME, namespace)
-    return parse_holder(item, api), _parse_runs(item)
+    holder = parse_holder(item, api)
+    active_run_id = holder.run_id if holder is not None and holder.is_active else ""
+    return holder, run_record.close_unchanged_runs(_parse_runs(item), active_run_id)
 
 
 def request_stop(api: ApiServerClient, namespace: str, run_id: str, who: str) -> None:
@@ -236,7 +238,7 @@ class LeaseLock:
                     why="concurrent runs can cause quorum loss",
                     todo=previous.release_advice,
                 )
-            self.runs = _parse_runs(item)
+            self.runs = run_record.close_unchanged_runs(_parse_runs(item))
             try:
                 self._write(item, taken_over=not is_own_lease)
             except ApiRequestError as failure:

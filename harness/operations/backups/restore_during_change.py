@@ -10,7 +10,7 @@ from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord, unfinished
-from harness.operations._unfinished_runs import has_work_left, resume_advice
+from harness.operations._unfinished_runs import RunState, classify_run, resume_advice
 from harness.operations.capabilities import stops_central
 from harness.operations.custom.step_records import find_author
 from harness.procedures.plan import Plan
@@ -28,7 +28,9 @@ def check_unfinished_change(plan: Plan, view: ClusterView, inspect_files: FileIn
     if plan.verb != PlanVerb.RESTORE:
         return plan
     record = unfinished(run for run in view.runs if run.verb != PlanVerb.RESTORE)
-    if record is None or record.verb == PlanVerb.RECOVER or not has_work_left(record, view, inspect_files):
+    if record is None or record.verb == PlanVerb.RECOVER:
+        return plan
+    if classify_run(record, view, inspect_files) is not RunState.OPEN:
         return plan
     change = UnfinishedChange(clean(record.words), resume_advice(record))
     seen = f"the run to {change.description} is unfinished"

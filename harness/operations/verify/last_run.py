@@ -14,7 +14,13 @@ from harness.cluster.backups.repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, CONTINUED, RunRecord
-from harness.operations._unfinished_runs import find_changed_nodes, has_work_left, is_undone, list_member_names
+from harness.operations._unfinished_runs import (
+    RunState,
+    classify_run,
+    classify_without_plan,
+    find_changed_nodes,
+    list_member_names,
+)
 from harness.operations.history import describe_run, resume_advice, unfinished_change
 from harness.report.status import IncompleteChange
 from harness.runner.runner import MEMBERSHIP_VERBS
@@ -36,8 +42,8 @@ def find_recorded_change(executor: KubernetesExecutor, view: ClusterView) -> Inc
         return None
     change = unfinished_change(executor, view)
     # A reservation for a reboot takes precedence in the status, and does not show whether the run has work left.
-    if change is not None and change.is_reservation and not has_work_left(record, view, executor.files):
-        return None
+    if change is not None and change.is_reservation:
+        return change if classify_run(record, view, executor.files) is RunState.OPEN else None
     return change
 
 
@@ -50,7 +56,9 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
     if last is None:
         return [Check(RUN, OK, "no run is unfinished" if view.runs else "no runs are recorded in this cluster")]
     if last.is_open:
-        result = "none of its changes is in effect" if is_undone(last, view) else "it has no steps left"
+        state = classify_without_plan(last, view)
+        # An open run only gets here if a later run has superseded it.
+        result = (RunState.COMPLETED if state is None or state is RunState.OPEN else state).value
         return [Check(RUN, WARN, f"{describe_run(last)}: the run did not finish, but {result}", _UNRECORDED)]
     members = _check_members(view, last) if last.verb in MEMBERSHIP_VERBS else []
     return [*members, *_check_backups(last)]

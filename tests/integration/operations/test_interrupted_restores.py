@@ -190,7 +190,7 @@ def test_recover_returns_to_old_data_and_closes_restore(cluster):
 
 
 def test_resume_refuses_other_backup_and_abort_closes_unstarted_restore(cluster):
-    kill_restore(cluster, steps.RestoreBackup)
+    kill_restore(cluster, steps.StopCentral, "--offline")
     cluster.backup.write_bytes(cluster.back_up("other").read_bytes())
     assert "ovnswap abort" in run(cluster, "resume", code=ExitCode.REFUSED)
     run(cluster, "abort")
@@ -201,8 +201,19 @@ def test_resume_refuses_other_backup_and_abort_closes_unstarted_restore(cluster)
     run(cluster, "check", "stop", B, "--quick")
 
 
-def test_resume_keeps_offline_method(cluster):
+def test_restore_that_was_killed_before_its_first_change_is_closed(cluster):
     kill_restore(cluster, steps.Backup, "--offline")
+    assert run(cluster, "status").startswith("safe to work")
+    advice = run(cluster, "resume", code=ExitCode.USAGE).partition("ovnswap apply restore")[2]
+    assert "--offline" in advice
+    run(cluster, "abort", "--rollback", code=ExitCode.USAGE)
+    run(cluster, "abort")
+    assert read_records(cluster)[-1]["state"] == "aborted"
+    assert not cluster.workload.is_restored()
+
+
+def test_resume_keeps_offline_method(cluster):
+    kill_restore(cluster, steps.StopCentral, "--offline")
     old_clusters = set(cluster.find_leaders())
     assert {read_records(cluster)[-1]["old_cluster_id"]} == old_clusters
     run(cluster, "resume")
@@ -270,7 +281,9 @@ def test_record_of_0_4_0_resumes(cluster, step_type, step, is_scaled_up):
         patch.setattr(step_type, "act", bootstrap_and_kill if step.startswith("7/") else kill)
         assert "Killed" in cluster.run("apply", "restore", cluster.backup, "--offline").stderr
     record = {
-        key: value for key, value in read_records(cluster)[-1].items() if key not in (*NEW_FIELDS, "has_restarted")
+        key: value
+        for key, value in read_records(cluster)[-1].items()
+        if key not in (*NEW_FIELDS, "has_restarted", "effect")
     }
     runs = json.dumps([record | {"step": step}])
     cluster.lab.kube.store.patch(*LEASE, {"metadata": {"annotations": {"ovnswap/runs": runs}}})

@@ -88,9 +88,12 @@ def test_resume_does_not_redo_run_that_was_reversed_without_record(trial, operat
 
 
 @pytest.mark.parametrize("number", [5, 6])
-def test_resume_finishes_run_that_was_killed_at_its_first_changes(trial, operators, number: int) -> None:
+def test_run_that_was_killed_at_its_first_changes_is_repeated_or_resumed(trial, operators, number: int) -> None:
     operators.killed_at(number, "apply", *trial.request.arguments, *APPLY)
     result = operators.type("resume", *APPLY)
+    if number == 5:  # This step would have made the first change.
+        assert result.exit_code == ExitCode.USAGE
+        result = operators.type("apply", *trial.request.arguments, *APPLY)
     assert result.exit_code == ExitCode.OK, result.output
     assert all(trial.plan.new.node in members for members in trial.find_members())
 

@@ -247,9 +247,14 @@ def test_own_replacement_stays_unfinished_if_both_nodes_are_members(operators):
     assert_unfinished(operators, "ovnswap resume --procedure site:replace")
 
 
-def test_guarded_replacement_with_both_members_is_unfinished_only_while_paused(operators):
-    """It pauses the rollout before the new node joins. Without that pause, a later change has added the node."""
-    store_records(operators, RunRecord("1", "replace", B, C, state=STOPPED))
+@pytest.mark.parametrize("effect", ["", run_record.STARTED])
+def test_guarded_replacement_with_both_members_is_unfinished(operators, effect):
+    store_records(operators, RunRecord("1", "replace", B, C, state=STOPPED, effect=effect))
+    assert_unfinished(operators)
+
+
+def test_replacement_is_reversed_if_kicked_node_is_member_again(operators):
+    store_records(operators, RunRecord("1", "replace", B, C, state=STOPPED, effect=run_record.KICKED))
     code, checks = verify(operators)
     assert (code, checks["RUN"]["verdict"]) == (ExitCode.OK, "warn")
     operators.lab.pause(CENTRAL)
