@@ -21,9 +21,10 @@ from harness.errors import BadInput, Interrupted, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.procedures.steps import FoundCluster, RunCommand, Step
+from harness.procedures.steps import FoundCluster
 from harness.procedures.steps.legacy_titles import find_step_number
 from harness.runner import Progress
+from harness.runner.runner import is_change
 from harness.runner.write_probe import probe_failure
 from harness.util.quoting import clean
 from harness.util.signals import handle_signals
@@ -99,6 +100,8 @@ class RunControl:
         self._skipped: set[int] = set()
         self._is_deciding = False
         """Whether :meth:`before` is running, so that step :attr:`number` has not started."""
+        self._is_checking_first_change = False
+        """Whether step :attr:`number` has started, and will make the run's first change after its checks."""
         self._announced_step: int | None = None
         self.is_continuation = False
         """Whether the run continues or rolls back an earlier run, which may have left a change partially applied."""
@@ -139,7 +142,7 @@ class RunControl:
     def _is_unchanged_after(self, number: int) -> bool:
         """Check whether the first ``number`` steps leave the cluster as the run found it."""
         steps = enumerate(self.plan.steps[:number], start=1)
-        return not any(_is_change(step) and position not in self._skipped for position, step in steps)
+        return not any(is_change(step) and position not in self._skipped for position, step in steps)
 
     def _announce_stop(self) -> None:
         self._announced_step = self.next_safe_point() or len(self.plan.steps)
@@ -149,6 +152,8 @@ class RunControl:
         """Describe where the run would stop if a stop were requested now."""
         if not self._safe_points:
             return "the run stops before its first step"
+        if self._is_checking_first_change:
+            return f"the run stops after step {self.number - 1}, without changing anything"
         if self._is_unchanged_after(self.number):
             return f"the run stops after step {self.number}, without changing anything"
         safe_point = self.next_safe_point()
@@ -159,7 +164,7 @@ class RunControl:
 
     def next_safe_point(self) -> int | None:
         """Return the number of the next step after which the run can stop, or None if only the end is safe."""
-        if self._safe_points and self._is_unchanged_after(self.number):
+        if self._safe_points and (self._is_checking_first_change or self._is_unchanged_after(self.number)):
             return self.number
         # The run does not stop while a database has no leader, so do not promise a point without quorum.
         candidates = range(self.number, len(self._safe_points))
@@ -242,6 +247,7 @@ class RunControl:
             self._has_quorum_after = (_has_leaders(view), *after)
             self._safe_points = self.plan.find_safe_points(view)
         self._is_deciding, self.number = True, number
+        self._is_checking_first_change = self._is_unchanged_after(number - 1) and is_change(self.plan.steps[number - 1])
         try:
             reason = self._decide(view)
         finally:
@@ -254,6 +260,12 @@ class RunControl:
             self._notify(f"cannot stop after step {number - 1}, because a database has no leader")
             self._announce_stop()
         return ""
+
+    def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:
+        """Return the reason to stop although the current step has started, or "". The run has changed nothing yet."""
+        self.poll_stop_requests()
+        self._is_checking_first_change = not is_ready
+        return self._decide(view) if self.reason else ""
 
     def _decide(self, view: ClusterView) -> str:
         """Return the reason to stop before the current step, or "".
@@ -268,7 +280,7 @@ class RunControl:
         goal = self.custom_stop_condition(view) if self.custom_stop_condition is not None else ""
         if not goal and not (number > self._until and (is_safe_point or is_unchanged)):
             self._confirm_current_step(is_safe_point=is_safe_point, is_unchanged=is_unchanged)
-        if is_unchanged and _is_change(self.plan.steps[number - 1]):
+        if is_unchanged and is_change(self.plan.steps[number - 1]):
             self.poll_stop_requests()  # The periodic check could be too late for the first change.
         request = f"--until requested a stop after step {self._until}" if number > self._until else self.reason
         if not request:
@@ -289,7 +301,7 @@ class RunControl:
     def _confirm_current_step(self, *, is_safe_point: bool, is_unchanged: bool) -> None:
         """With ``--step``, request a stop unless the operator confirms the current step."""
         step = self.plan.steps[self.number - 1]
-        if not self.conditions.ask or self.reason or not _is_change(step):
+        if not self.conditions.ask or self.reason or not is_change(step):
             return
         if is_safe_point:
             safety_note = "safe to stop here"
@@ -311,11 +323,6 @@ class RunControl:
         self._known_findings = (self._known_findings or frozenset()) | findings
         if new:
             self.request_stop(f"new blocking finding: {new[0]}")
-
-
-def _is_change(step: Step) -> bool:
-    """Check whether ``step`` can change anything. The effect of a user's command is unknown, so it always counts."""
-    return isinstance(step, RunCommand) or not step.read_only
 
 
 def _has_leaders(view: ClusterView) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -120,11 +120,31 @@ class StopControl(Protocol):
         """
 
 
+@runtime_checkable
+class FirstChangeControl(Protocol):
+    """A :class:`StopControl` that can also stop a step which has started, but has not changed anything yet."""
+
+    def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:
+        """Return the reason to stop before the current step acts, or "". If ``is_ready``, the step acts next."""
+
+
+class _StoppedBeforeChange(Exception):
+    """Carries the ``error`` of a requested stop past the handlers that would record the step as failed."""
+
+    def __init__(self, error: OvnswapError) -> None:
+        self.error = error
+
+
 @dataclass(frozen=True, slots=True)
 class Pace:
     """A simulated operator's speed. ``between`` is the pause between two steps, in seconds on the executor's clock."""
 
     between: float = 0.0
+
+
+def is_change(step: Step) -> bool:
+    """Check whether ``step`` can change anything. The effect of a user's command is unknown, so it always counts."""
+    return isinstance(step, RunCommand) or not step.read_only
 
 
 def _is_paused_or_held(view: ClusterView) -> bool:
@@ -169,8 +189,8 @@ class Runner:
         self._has_acted = False
         self._database_size = 0
         self._step_in_progress: Step | None = None
-        is_change = plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
-        self._is_guarded_change = protected and is_change and plan.procedure != ProcedureName.GUIDED
+        changes_members = plan.verb in MEMBERSHIP_VERBS or plan.verb == PlanVerb.REPAIR
+        self._is_guarded_change = protected and changes_members and plan.procedure != ProcedureName.GUIDED
         self._cluster_ids: set[str | None] = set()
         self._initial_pause: Step | None = None
         self._timers = TimerOverride(self._executor, self._report_timer)
@@ -275,9 +295,7 @@ class Runner:
 
     def _run_step(self, number: int, step: Step) -> None:
         if self._control is not None and (reason := self._control.before(number, self._executor.view())):
-            why = "the cluster is at a safe point" if self._has_changed_cluster else "nothing was changed"
-            seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
-            raise StoppedSafe(seen, why=why, todo=self._resume_advice())
+            raise self._build_stop_error(number, reason)
         started = self._executor.now()
         self._wait_reason = ""
         self._report_progress("started", number, step)
@@ -301,6 +319,8 @@ class Runner:
             if self._is_guarded_change and not step.read_only:
                 view = self._timers.raise_if_needed(view)
             reply = self._perform_step(number, step, view if step.read_only else self._executor.settle(view))
+        except _StoppedBeforeChange as stop:
+            raise stop.error from None
         except (WaitTimeout, OvnswapError) as error:
             self._finish(number, step, "failed", started, str(error))
             if isinstance(error, OvnswapError):
@@ -320,12 +340,29 @@ class Runner:
                 self._database_size = max(self._database_size, Path(reply).stat().st_size)
         self._finish(number, step, "done", started, reply)
 
+    def _build_stop_error(self, number: int, reason: str) -> StoppedSafe:
+        why = "the cluster is at a safe point" if self._has_changed_cluster else "nothing was changed"
+        seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
+        return StoppedSafe(seen, why=why, todo=self._resume_advice())
+
+    def _stop_if_requested(self, number: int, step: Step, view: ClusterView, *, is_ready: bool) -> None:
+        """Honor a request that has arrived during the checks of the run's first change, which can take minutes."""
+        if self._has_acted or not is_change(step) or not isinstance(self._control, FirstChangeControl):
+            return
+        try:
+            reason = self._control.before_first_change(view, is_ready=is_ready)
+        except Interrupted as error:
+            raise _StoppedBeforeChange(error) from None
+        if reason:
+            raise _StoppedBeforeChange(self._build_stop_error(number, reason))
+
     def _perform_step(self, number: int, step: Step, view: ClusterView) -> str:
         self._database_size = max(self._database_size, *(view.file_bytes(database) or 0 for database in DATABASES))
         attempt = 1
         while True:
             view = self._await_precondition(number, step, view)
-            self._has_acted |= isinstance(step, RunCommand) or not step.read_only
+            self._stop_if_requested(number, step, view, is_ready=True)
+            self._has_acted |= is_change(step)
             if not step.read_only:
                 self._step_in_progress = step
                 view = self._release_rollout_hold(view)
@@ -364,6 +401,7 @@ class Runner:
             remaining, view = self._check_precondition(step, self._executor.view())
             if remaining is None or remaining.fatal:
                 return True
+            self._stop_if_requested(number, step, view, is_ready=False)
             if self._has_changed_cluster:
                 self._check_suspension(view)
             self._report_wait("waiting", number, step, reason=remaining.seen)

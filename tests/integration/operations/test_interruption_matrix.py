@@ -19,6 +19,8 @@ ALWAYS = {
     "replace-5-kill-start-14-same",
     "replace-3-kill-change-15-rollback",  # The old node is a member of only one database.
     "replace-3-ctrl_c-change-13-nothing",
+    "replace-3-kill-rollout-1-nothing",  # Kubernetes must not restart the old member.
+    "replace-3-pause-rollout-1-nothing",
     "remove-3-pause-change-7-resume",  # The run wakes up after another one has finished its change.
     "add-3-pause-change-10-nothing",
     "repair-3-kill-change-4-resume",

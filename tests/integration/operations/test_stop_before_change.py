@@ -65,6 +65,17 @@ def find_last_step(message: str) -> int:
     return int(re.findall(r"after step (\d+)", message)[0])
 
 
+def test_request_during_checks_of_first_change_stops_run(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
+    inject(operators, FaultKind.NODE_DOWN, A, C)
+    before = read_state(operators)
+    plan = recover(operators.lab.view(), (A, C), "", operators.lab.files)
+    number = next(number for number, step in enumerate(plan.steps, start=1) if isinstance(step, StopCentral))
+    signal_at_step(monkeypatch, number)
+    result = operators.type(*RECOVER)
+    assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
+    assert read_state(operators) == before
+
+
 @pytest.mark.parametrize("way", ["SIGINT", "SIGTERM", "--step", "--until", "abort"])
 def test_recovery_stops_before_first_change(operators: Operators, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
     inject(operators, FaultKind.NODE_DOWN, A, C)
@@ -82,7 +93,7 @@ def test_recovery_stops_before_first_change(operators: Operators, monkeypatch: p
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("offset", [0, 3, 6])
+@pytest.mark.parametrize("offset", [1, 3, 6])
 def test_recovery_stops_at_announced_step_after_first_change(
     operators: Operators, monkeypatch: pytest.MonkeyPatch, offset: int
 ) -> None:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
 from harness.cluster.preflight import WARN, Check
 from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.procedures.advice_tags import (
     UnresponsivePod,
     request_output,
@@ -78,8 +79,10 @@ def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check
     addresses = len({pod.env.get("NODE_IPS") for pod in pods}) > 1
     if workload.paused:
         seen = f"the rollout of {CENTRAL} is paused" + (", and its pods have different NODE_IPS" if addresses else "")
-        todo = "if an ovnswap run was interrupted, rerun its command to resume it; otherwise find out who paused "
-        todo += f"the rollout before you resume it: kubectl rollout resume {at}"
+        todo = "if an ovnswap run was interrupted, rerun its command to resume it"
+        # Resuming a run's rollout by hand would restart the members without checks.
+        if not has_temporary_min_ready(workload):
+            todo += f"; otherwise find out who paused the rollout before you resume it: kubectl rollout resume {at}"
     else:
         seen = f"another rollout of {CENTRAL} is in progress: its pods use {templates} different templates"
         is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # A pod cannot be scheduled.
