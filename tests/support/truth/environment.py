@@ -72,6 +72,9 @@ class Lock:
     def check(self) -> None:
         return
 
+    def refresh(self) -> None:
+        return
+
     def release(self) -> None:
         return
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus, rollout_hold
 from harness.cluster.backups.row_difference import RowDifference, TableDifference
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
@@ -191,7 +191,7 @@ class RecordingExecutor:
 
     def __getattr__(self, name: str):
         def record(*arguments, **options):
-            self.calls.append((name, arguments, options))
+            self.calls.append((name, arguments, options, rollout_hold.is_hold_requested()))
             if len(self.calls) == 20:
                 raise StepFailed("the cluster does not change")
             results = {
@@ -225,6 +225,7 @@ def build_views() -> list[ClusterView]:
         healthy(3, 1).half_removed(C),
         healthy(3, 1).set_env("ovs-ovn", "OVN_DB_IPS", f"{AT_A},{AT_B}"),
         healthy(3, 1).kill(C).rollout_halfway((AT_A, AT_B), ()),
+        healthy(3, 1).rollout_halfway((AT_A, AT_B), (A,)).kubernetes(1, 27),
     ]
     return [cluster.view() for cluster in clusters]
 
