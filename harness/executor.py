@@ -377,7 +377,10 @@ class ClientPorts(Protocol):
     """An optional method that connects to the members as their clients do. It changes nothing."""
 
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
-        """Connect from the ovn-central pod on each of ``nodes`` to both client ports of each other node."""
+        """Connect from the ovn-central pod on each of ``nodes`` to both client ports of each other node.
+
+        A port counts as blocked only if its server answers its own pod.
+        """
 
 
 class FileCheckErrors(Protocol):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import partial
-from itertools import permutations
+from itertools import product
 from typing import Any, Generic, TypeVar
 
 from fake_kube.api_errors import Refusal
@@ -162,7 +162,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         """See :class:`harness.executor.ClientPorts`."""
         errors = {node.address: self.kube.find_kubelet_error(node.name) for node in nodes}
         probes = []
-        for source, target in permutations(nodes, 2):
+        for source, target in product(nodes, nodes):
             if errors[source.address]:
                 continue
             for database in DATABASES:

@@ -190,6 +190,8 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
     if isinstance(history, ProbeHistory):
         stalls += f" (probe interval: {history.interval:.3g} s; shorter stalls can be missed)"
     lines = [f"client:  {format_count(nb, 'write')} acknowledged in nb, {sb} {sb_suffix}; longest stall: {stalls}"]
+    if isinstance(history, ProbeHistory) and history.unmeasured >= 1:
+        lines += [f"unknown: write stalls were not measured for {history.unmeasured:.0f} s, because exec failed"]
     if end is None:
         return lines
     if end.lost:
@@ -253,6 +255,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
             rows, stall = len(history.acknowledged(database)), round(history.longest_stall(database), 3)
             client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
         client["probeIntervalSeconds"] = history.interval if isinstance(history, ProbeHistory) else None
+        client["unmeasuredSeconds"] = round(history.unmeasured, 3) if isinstance(history, ProbeHistory) else 0.0
         client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked_databases)}
     final_state = end and {
         "members": {name: list(members) for name, members in end.members.items()},

@@ -21,7 +21,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.client_history import Client, History, Write
 from harness.errors import OvnswapError
 from harness.executor import Capability, LabExecutor, Reply
@@ -65,6 +65,9 @@ _TIMED_TRANSACTIONS = (
 """A script that runs one or two transactions, each given as a socket and JSON, and prints the time before and after."""
 
 _COMMAND_NOT_FOUND = 127
+_CLIENT_TIMED_OUT = 142
+"""The exit code of ovsdb-client after its own timeout, which ends it with SIGALRM."""
+_CLIENT_ERROR = re.compile(r'(?m)^ovsdb-client: |"error"')
 
 PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
@@ -76,11 +79,13 @@ class ProbeHistory(History):
 
     The latency of a write to sb is the time from the start of the write in nb until ovn-northd's copy is in sb. The
     gaps between writes cannot be used, because the probe pauses on purpose. ``failure_reason`` is the reason why the
-    probe could not write at all. ``interval`` is the pause after each write, in seconds.
+    probe could not write at all. ``interval`` is the pause after each write, in seconds. ``unmeasured`` is the time in
+    which no exec reached a server, for the database with the most. A stall in that time is unknown.
     """
 
     failure_reason: str = ""
     interval: float = INTERVAL
+    unmeasured: float = 0.0
 
     @property
     def is_measured(self) -> bool:
@@ -115,6 +120,9 @@ class WriteProbe(ExecutorWrapper):
         self._writes: dict[Database, list[Write]] = {database: [] for database in DATABASES}
         self._pod_index = dict.fromkeys(DATABASES, 0)
         self._writer_locks = {database: threading.Lock() for database in DATABASES}
+        self._client_failures = dict.fromkeys(DATABASES, 0)
+        """The number of attempts in which ovsdb-client ran and failed, as opposed to the exec itself."""
+        self._unmeasured = dict.fromkeys(DATABASES, 0.0)
         self._has_written = False
         self._started = 0.0
         self._stopped: float | None = None
@@ -181,7 +189,12 @@ class WriteProbe(ExecutorWrapper):
         writes = sorted((w for each in self._writes.values() for w in tuple(each)), key=lambda write: write.invoked)
         stopped = self._stopped or self.now()
         return ProbeHistory(
-            self._started, stopped, tuple(writes), failure_reason=self._failure, interval=self._interval
+            self._started,
+            stopped,
+            tuple(writes),
+            failure_reason=self._failure,
+            interval=self._interval,
+            unmeasured=max(self._unmeasured.values()),
         )
 
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
@@ -239,7 +252,8 @@ class WriteProbe(ExecutorWrapper):
         """Write the counter's next value, trying the members in turn until one succeeds, and record the write.
 
         An attempt that fails early only shows that one pod is unavailable. The write counts as stalled once an attempt
-        has timed out or every member has failed.
+        has timed out or every member has failed. That requires a failure of ovsdb-client, or that no member runs.
+        A failed exec shows nothing about the database, so its time is recorded as unmeasured instead.
 
         No write starts while it is uncertain whether the run still holds its lock. The write would have to wait for the
         lock, and that time would be counted as a database stall.
@@ -249,9 +263,10 @@ class WriteProbe(ExecutorWrapper):
         writes = self._writes[database]
         write = Write(database, str(len(writes) + 1), self.now(), None)
         is_stalled, failures = False, 0
+        first_client_failure = self._client_failures[database]
         while not self._stop_requested.is_set() and not self._failure:
             pods = [*self._pods(database).values()] if not failures or self._has_lock() else []
-            started = self.now()
+            started, client_failures = self.now(), self._client_failures[database]
             seconds = self._attempt_with_fallback(database, pods, write.row) if pods else None
             if seconds is not None and is_stalled:
                 writes[-1] = replace(write, acknowledged=started + seconds)
@@ -261,13 +276,31 @@ class WriteProbe(ExecutorWrapper):
                 return
             failures += 1
             self._pod_index[database] += 1
-            if not is_stalled and (failures >= len(pods) or self.now() - started >= WRITE_TIMEOUT):
+            has_timed_out = self.now() - started >= WRITE_TIMEOUT
+            is_outage = failures >= len(pods) or has_timed_out
+            has_evidence = self._client_failures[database] > first_client_failure or self._has_no_member(database)
+            if is_outage and has_evidence and not is_stalled:
                 is_stalled = True
                 writes.append(write)
-            if is_stalled:
+            if is_outage:
                 self._stop_requested.wait(RETRY_DELAY)
+            # A member that is down fails quickly, and does not interrupt a stall that the others confirm.
+            has_exec_timed_out = has_timed_out and self._client_failures[database] == client_failures
+            if is_outage and (not is_stalled or has_exec_timed_out):
+                elapsed = self.now() - started
+                self._unmeasured[database] += elapsed
+                write = replace(write, invoked=write.invoked + elapsed)
+                if is_stalled:
+                    writes[-1] = write
         if failures and not is_stalled:  # The probe has stopped, but a failed attempt may have stored the value.
             writes.append(replace(write, invoked=self.now()))
+
+    def _has_no_member(self, database: Database) -> bool:
+        """Check whether the latest view shows that no server can accept a write. A failed query does not show that."""
+        view = self._view or self.view()
+        if statuses := [status for _, status in view.statuses(database)]:
+            return not any(status.is_member for status in statuses)
+        return not any(pod.ready for pod in view.pods_of(CENTRAL))
 
     def _pods(self, database: Database) -> dict[str, str]:
         """Map each member's node to its pod, based on the latest view. The leader comes first."""
@@ -287,12 +320,15 @@ class WriteProbe(ExecutorWrapper):
         has_returned = threading.Event()
 
         def try_other_members() -> None:
+            delay = self.now() - started
             for pod in (*pods[index + 1 :], *pods[:index]):
                 if latencies or has_returned.is_set():
                     return
-                delay = self.now() - started
+                client_failures = self._client_failures[database]
                 if (latency := self._attempt(database, pod, row)) is not None:
                     latencies.append(delay + latency)
+                elif self._client_failures[database] > client_failures:  # The time of a failed exec does not count.
+                    delay = self.now() - started
 
         fallback = threading.Timer(SECOND_MEMBER_DELAY, try_other_members)
         fallback.daemon = True
@@ -315,8 +351,10 @@ class WriteProbe(ExecutorWrapper):
             copied = {"where": [[column, "includes", entry]], "columns": [], "until": "!=", "rows": []}
             arguments += _transaction(Database.SB, {"op": "wait", **copied})
         self._has_written, started = True, self.now()
-        output = self._exec(pod, ("sh", "-c", _TIMED_TRANSACTIONS, "transact", *arguments))
-        if output is None:
+        reply = self._run(pod, ("sh", "-c", _TIMED_TRANSACTIONS, "transact", *arguments), _EXEC_TIMEOUT)
+        if reply.code == _CLIENT_TIMED_OUT or _CLIENT_ERROR.search(reply.text):
+            self._client_failures[database] += 1
+        if (output := self._read_output(pod, reply)) is None:
             return None
         elapsed = self.now() - started
         times = [float(line) for line in re.findall(r"(?m)^\d+\.\d+$", output)]
@@ -325,10 +363,11 @@ class WriteProbe(ExecutorWrapper):
 
     def _transact(self, database: Database, pod: str, operation: Mapping[str, object]) -> str | None:
         """Run ``operation`` on the member in ``pod``. Return its response, or None on failure."""
-        return self._exec(pod, (*_CLIENT.split(), *_transaction(database, operation)))
+        command = (*_CLIENT.split(), *_transaction(database, operation))
+        return self._read_output(pod, self._run(pod, command, _EXEC_TIMEOUT))
 
-    def _exec(self, pod: str, command: Sequence[str]) -> str | None:
-        reply = self._run(pod, command, _EXEC_TIMEOUT)
+    def _read_output(self, pod: str, reply: Reply) -> str | None:
+        """Return the output of a successful command in ``pod``, or None."""
         # Every container runtime reports this error from Go's os/exec.
         if reply.code == _COMMAND_NOT_FOUND or "executable file not found" in reply.text:
             self._failure = f"pod {pod} has no ovsdb-client or no sh"

@@ -32,12 +32,11 @@ connect() {{
 }};
 for ip in "$@"; do
   for port in ${{NB_PORT:-6641}} ${{SB_PORT:-6642}}; do
-    [ "$ip" != "$POD_IP" ] || continue;
     state=open;
     if ! connect "$ip"; then
       cause=$(echo "$error" | tail -n 1 | cut -c -200);
       state="not checked: $cause";
-      connect "$POD_IP" && state="blocked: $cause";
+      [ "$ip" != "$POD_IP" ] && connect "$POD_IP" && state="blocked: $cause";
     fi;
     echo "from $POD_IP to $ip port $port: $state";
   done;
@@ -47,7 +46,13 @@ done
 
 It uses the same variables and TLS files as Kube-OVN's start-db.sh. A port counts as blocked only if the same command
 works at the pod's own address. A missing program or certificate is therefore not mistaken for a firewall.
+
+A busy server looks blocked too, so the script also reports the pod's own ports. The caller must ignore a blocked port
+unless the pod at that address reports it as open.
 """
+
+CONFIRMED_BLOCKS_SED = r"s/^from \(.*\) to \1 port \(.*\): open$/ to \1 port \2: blocked/p"
+"""A program for ``sed -n`` that turns the results of all pods into the ``grep -F`` patterns of a blocked port."""
 
 _STATES = "|".join(state.value for state in PortState)
 _RESULT_PATTERN = re.compile(rf"from (\S+) to (\S+) port ([0-9]{{1,5}}): ({_STATES})(?:: ?(.*))?")

@@ -14,7 +14,7 @@ from harness.executors.kube.pod_exec import ContainerRef
 def probe_from_containers(api: ApiServerClient, containers: Mapping[str, ContainerRef | None]) -> tuple[PortProbe, ...]:
     """Probe the ports between ``containers``, with one concurrent exec in each. The keys are the nodes' addresses."""
     command = ("sh", "-c", PROBE_SCRIPT, "client-ports", *containers)
-    timeout = ovsdb_commands.EXEC_OVERHEAD + MAX_SECONDS_PER_MEMBER * (len(containers) - 1)
+    timeout = ovsdb_commands.EXEC_OVERHEAD + MAX_SECONDS_PER_MEMBER * len(containers)
     jobs = {
         address: pod_exec.ExecJob(api, container, command, timeout)
         for address, container in containers.items()

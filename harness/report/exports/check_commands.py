@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, nb_leader, northd_lock, run_record
 from harness.cluster.backups.copy_scripts import FREE_MEMORY, as_one_line
-from harness.cluster.client_ports.script import PROBE_SCRIPT
+from harness.cluster.client_ports.script import CONFIRMED_BLOCKS_SED, PROBE_SCRIPT
 from harness.cluster.health import majority
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_release_known_to_be_affected
 from harness.procedures.safety_rules import LEADERS_LISTED, SafetyRule
@@ -175,7 +175,9 @@ def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: 
     script = f"sh -c '{as_one_line(PROBE_SCRIPT)}' sh {' '.join(map(word, addresses))}"
     probe = f'{command_lines.in_pod(view, _EACH_POD, script)} || echo "from $p: not checked"'
     results = _in_pods_on(view, sources, probe)
-    return f'results=$({results}); echo "${{results:-no pod found: not checked}}"; ! echo "$results" | grep -q blocked:'
+    show = f'results=$({results}); echo "${{results:-no pod found: not checked}}"'
+    patterns = f"""blocked=$(echo "$results" | sed -n '{CONFIRMED_BLOCKS_SED}')"""
+    return f'{show}; {patterns}; ! echo "$results" | grep -qF "${{blocked:-no port is open}}"'
 
 
 def _read_node_ips(view: ClusterView) -> str:

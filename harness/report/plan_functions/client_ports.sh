@@ -21,6 +21,11 @@ blocked_port() (
   done)
   unknown=$(echo "$results" | grep ': not checked' | head -n 1)
   [ -z "$unknown" ] || say "  warning: CLIENT-PORTS: connection $unknown"
+  # A busy server looks blocked too, but does not answer its own pod either.
+  results=$(echo "$results" | awk '
+    $2 == $4 && $7 == "open" { answers[$4 " " $6] = 1 }
+    { lines[NR] = $0; ports[NR] = $4 " " $6 }
+    END { for (i = 1; i <= NR; i++) if (ports[i] in answers) print lines[i] }')
   # A firewall can block both directions, so report the most frequent target.
   ip=$(echo "$results" | awk '$7 == "blocked:" {
     count[$4]++; if (count[$4] > most) { most = count[$4]; ip = $4 } }

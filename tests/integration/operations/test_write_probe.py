@@ -135,11 +135,63 @@ def test_probe_counts_failed_attempts_only_after_timeout_or_if_all_members_fail(
         def run(_pod: str, _command: Sequence[str], _seconds: float) -> Reply:
             seconds, in_pod = next(remaining)
             lab.sleep(seconds)
-            return Reply(1, "") if in_pod is None else Reply(0, f"1000.0\n[{{}}]\n{1000 + in_pod}")
+            return Reply(142, "1000.0") if in_pod is None else Reply(0, f"1000.0\n[{{}}]\n{1000 + in_pod}")
 
         probe = WriteProbe(lab, "kube-1", run, lambda: None)
         probe._write_next(Database.SB)
         assert probe.history().longest_stall(Database.SB) == pytest.approx(stall)
+
+
+EXEC_TIMEOUT, EXEC_ERROR = (8.0, Reply(1, "timed out after 8 s")), (0.5, Reply(1, "connection refused"))
+CLIENT_TIMEOUT, CLIENT_ERROR = (5.0, Reply(142, "1000.0")), (0.5, Reply(1, "1000.0\novsdb-client: failed to connect"))
+
+
+@pytest.mark.parametrize(
+    ("failures", "stall", "unmeasured"),
+    [
+        ([EXEC_TIMEOUT], 0.25, 8.0),
+        ([EXEC_TIMEOUT] * 4, 0.25, 32.0),
+        ([EXEC_ERROR] * 5, 0.25, 1.5),
+        ([CLIENT_TIMEOUT] * 2, 10.25, 0.0),
+        ([CLIENT_ERROR] * 4, 2.25, 0.0),
+        ([CLIENT_TIMEOUT, EXEC_TIMEOUT, CLIENT_TIMEOUT], 10.25, 8.0),
+        ([EXEC_TIMEOUT, CLIENT_TIMEOUT], 5.25, 8.0),
+        ([CLIENT_TIMEOUT, EXEC_ERROR, CLIENT_TIMEOUT], 10.75, 0.0),
+    ],
+)
+def test_probe_reports_failed_exec_as_unmeasured_instead_of_stall(
+    failures: list[tuple[float, Reply]], stall: float, unmeasured: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(write_probe, "RETRY_DELAY", 0.0)
+    monkeypatch.setattr(write_probe, "SECOND_MEMBER_DELAY", 3600.0)
+    remaining = iter([*failures, (0.25, Reply(0, "1000.0\n[{}]\n1000.25"))])
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+
+        def run(_pod: str, _command: Sequence[str], _seconds: float) -> Reply:
+            seconds, reply = next(remaining)
+            lab.sleep(seconds)
+            return reply
+
+        probe = WriteProbe(lab, "kube-1", run, lambda: None)
+        probe._write_next(Database.NB)
+        history = probe.history()
+    assert (history.longest_stall(Database.NB), history.unmeasured) == pytest.approx((stall, unmeasured))
+    assert any(line.startswith("unknown:") for line in client_lines(history, None)) == bool(unmeasured)
+
+
+def test_probe_reports_stall_if_no_member_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(executors.create("sim", ClusterSpec())) as lab:
+        lab.inject(Fault(FaultKind.NODE_DOWN, lab.spec.node_names()))
+        lab.sleep(120)
+        probe = WriteProbe(lab, "kube-1", lambda *_: Reply(1, "no route to host"), lambda: None)
+
+        def retry_once(_seconds: float) -> None:
+            lab.sleep(7)
+            probe._stop_requested.set()
+
+        monkeypatch.setattr(probe._stop_requested, "wait", retry_once)
+        probe._write_next(Database.NB)
+        assert (probe.history().longest_stall(Database.NB), probe.history().unmeasured) == pytest.approx((7, 0))
 
 
 def test_stalled_northd_stops_run_at_safe_point(operators: Operators) -> None:

@@ -216,12 +216,11 @@ connect() {
 };
 for ip in "$@"; do
   for port in ${NB_PORT:-6641} ${SB_PORT:-6642}; do
-    [ "$ip" != "$POD_IP" ] || continue;
     state=open;
     if ! connect "$ip"; then
       cause=$(echo "$error" | tail -n 1 | cut -c -200);
       state="not checked: $cause";
-      connect "$POD_IP" && state="blocked: $cause";
+      [ "$ip" != "$POD_IP" ] && connect "$POD_IP" && state="blocked: $cause";
     fi;
     echo "from $POD_IP to $ip port $port: $state";
   done;
