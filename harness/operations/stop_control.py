@@ -182,6 +182,8 @@ class RunControl:
             return f"stopping {stop_point}: {self.reason}"
         if not self.stops_gracefully:
             return "Ctrl-C stops immediately and removes the lab"
+        if not self._safe_points or self._is_checking_first_change:
+            return "Ctrl-C stops the run without a change"
         if safe_point == self.number:
             return "Ctrl-C stops the run after this step"
         return f"not safe yet: Ctrl-C stops {stop_point}"

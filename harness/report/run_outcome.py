@@ -74,7 +74,9 @@ class RunOutcome:
         for name in (name for name, lowest in self.lowest_tolerance.items() if lowest < 0):
             predicted = self.forecast_tolerance.get(name, -1) < 0
             suffix = "as the plan predicted" if predicted else "which the plan did not predict"
-            messages[f"{name} temporarily lost quorum, {suffix}"] = predicted
+            # A run that has stopped early may leave the outage as it is.
+            event = "temporarily lost quorum" if self.error is None else "was without quorum"
+            messages[f"{name} {event}, {suffix}"] = predicted
         return messages
 
     @property

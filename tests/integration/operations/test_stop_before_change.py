@@ -160,3 +160,10 @@ def test_run_control_announces_new_point_if_leader_is_missing() -> None:
     assert control.before(6, leaderless) == ""
     assert numbers_in(messages[-1])[0] == 6
     assert control.before(7, view) == "test"
+
+
+def test_live_display_promises_no_change_before_first_step() -> None:
+    view = healthy(3).kill(A).kill(C).view()
+    control = RunControl(recover(view, (A, C), "", lambda _node: None), StopConditions(), print)
+    control.stops_gracefully = True
+    assert "without a change" in control.stop_status()

@@ -78,7 +78,8 @@ def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check
     at = f"deployment/{CENTRAL} -n {view.namespace}"
     addresses = len({pod.env.get("NODE_IPS") for pod in pods}) > 1
     if workload.paused:
-        seen = f"the rollout of {CENTRAL} is paused" + (", and its pods have different NODE_IPS" if addresses else "")
+        state = "held by a long minReadySeconds" if workload.is_held else "paused"
+        seen = f"the rollout of {CENTRAL} is {state}" + (", and its pods have different NODE_IPS" if addresses else "")
         todo = "if an ovnswap run was interrupted, rerun its command to resume it"
         # Resuming a run's rollout by hand would restart the members without checks.
         if not has_temporary_min_ready(workload):
