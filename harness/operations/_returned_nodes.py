@@ -6,7 +6,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
+from harness.procedures.recovery.facts import CopyChoice
 
 
 def select_ready_nodes(names: Iterable[str], view: ClusterView) -> tuple[str, ...]:
@@ -20,6 +22,19 @@ def without_returned_nodes(record: RunRecord, view: ClusterView) -> RunRecord:
     If the recovery still depends on such an entry, the planner refuses it and asks for ``--gone`` again.
     """
     return replace(record, gone=tuple(name for name in record.gone if not _may_have_returned(name, record, view)))
+
+
+def without_outdated_copy(record: RunRecord, view: ClusterView) -> RunRecord:
+    """Return ``record`` without its source node if a node that was declared lost has become Ready.
+
+    A resumed recovery passes that node as ``--copy``, which permits the planner to discard newer copies. The node was
+    selected without the files of the returned node, so the planner must compare the copies again. The choice of a
+    specific file stays, because it is an explicit request for that data.
+    """
+    has_returned = any(name not in record.gone_but_ready for name in select_ready_nodes(record.gone, view))
+    if record.verb != PlanVerb.RECOVER or not has_returned or CopyChoice(record.node).file:
+        return record
+    return replace(record, node="", node_address="")
 
 
 def _may_have_returned(name: str, record: RunRecord, view: ClusterView) -> bool:

@@ -16,7 +16,7 @@ from harness.cluster.run_record import KICKED, PREPARED, RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
 from harness.operations._deleted_nodes import with_inferred_address
-from harness.operations._returned_nodes import without_returned_nodes
+from harness.operations._returned_nodes import without_outdated_copy, without_returned_nodes
 from harness.operations.custom.step_records import find_author
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.diagnosis.plan_checks import check_drift
@@ -63,7 +63,8 @@ def classify_without_plan(record: RunRecord, view: ClusterView) -> RunState | No
 
 def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
     """Return ``record`` with the arguments that continue it, now that nodes may have been deleted or have returned."""
-    return without_returned_nodes(with_inferred_address(record, view), view)
+    record = without_outdated_copy(with_inferred_address(record, view), view)
+    return without_returned_nodes(record, view)
 
 
 def resume_advice(record: RunRecord) -> str:

@@ -142,11 +142,16 @@ def resume_change(
 
 
 def _update_record(record: RunRecord, view: ClusterView, notify: Callable[[str], None]) -> RunRecord:
-    """Return the record with which the run continues, and report each ``--gone`` that no longer applies."""
+    """Return the record with which the run continues, and report each option that no longer applies."""
     updated = update_record(record, view)
     for name in record.gone:
         if name not in updated.gone:
             notify(f"note: --gone {word(name)} no longer applies, because that node may have returned since the run")
+    if record.node and not updated.node:
+        notify(
+            "note: a lost node has returned, so the copies are compared again; "
+            "to choose one yourself: ovnswap apply recover --copy NODE"
+        )
     return updated
 
 

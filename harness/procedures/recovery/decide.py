@@ -7,7 +7,7 @@ from harness.cluster.addresses import is_ip
 from harness.cluster.database_copy import candidate_nodes, copies_ahead, unread_files
 from harness.errors import BadInput, NothingToDo
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.recovery import _kicked_source
+from harness.procedures.recovery import _kicked_source, _partial_rebuild
 from harness.procedures.recovery.decide_rebuild import decide_rebuild, decide_rebuild_from_file, decide_without_copy
 from harness.procedures.recovery.decide_rejoin import decide_with_leaders
 from harness.procedures.recovery.decide_restart import decide_restart, decide_start_of_other_members
@@ -96,7 +96,10 @@ def _decide_without_leader(facts: RecoveryFacts, running: list[Database], ahead:
     has_all_databases = len(assessed) == len(losses)
     if not has_all_databases and not unreadable:
         return decide_without_copy(facts, losses)
-    if not _needs_rebuild(facts.view, assessed) and has_all_databases:
+    if _partial_rebuild.is_partly_rebuilt(facts):
+        # A restart replaces no files, so the old cluster could regain quorum and serve clients beside the new one.
+        assessed = [_partial_rebuild.mark_lost_if_listed_nodes_lack_quorum(facts, loss) for loss in assessed]
+    elif not _needs_rebuild(facts.view, assessed) and has_all_databases:
         return decide_start_of_other_members(facts) or decide_restart(facts, assessed)
     if unreadable:
         return unreadable

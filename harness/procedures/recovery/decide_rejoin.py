@@ -44,12 +44,20 @@ def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Re
     first = view.node_at(hosts[0]) if hosts else None
     target = view.node(facts.choice.node) or first  # A resumed run passes this node to --copy.
     selections = keep_clusters(facts, joins.set_aside)
-    if discarded and target is not None and (listed == hosts or not can_finish):
+    needs_new_addresses = listed != hosts or _has_rebuild_left_old_clients(view, hosts)
+    if discarded and target is not None and not (needs_new_addresses and can_finish):
         return Rejoin(selections, target, joins)
     if first is not None and can_finish and _has_remaining_work(facts, joins):
         return Reconcile(selections, target or first, first, joins)
     _require_statuses(facts, joins.nodes)
     return _decide_cleanup(facts)
+
+
+def _has_rebuild_left_old_clients(view: ClusterView, hosts: tuple[str, ...]) -> bool:
+    """Check whether a run replaced a database, but was interrupted before it gave ``hosts`` to every client."""
+    if view.unfinished_run is None or not view.unfinished_run.replaced_databases:
+        return False
+    return any(set(split_list(client.env["OVN_DB_IPS"])) != set(hosts) for client in lookup.find_clients(view))
 
 
 def _add_foreign_files(facts: RecoveryFacts, ahead: CopiesAhead) -> CopiesAhead:
