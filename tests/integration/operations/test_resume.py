@@ -216,6 +216,26 @@ def test_interrupted_rollback_is_finished_by_same_command(operators: Operators) 
     assert members(operators) == {FIRST, OLD, THIRD}
 
 
+@pytest.mark.parametrize(
+    ("change", "wait", "command"),
+    [
+        (REPLACE, f"wait for {OLD} to become a voter", ("resume",)),
+        (("apply", "remove", OLD, "--yes"), f"wait for a pod on {OLD}", ("abort", "--rollback")),
+    ],
+    ids=["replace", "remove"],
+)
+def test_rollback_continues_while_returning_pod_is_pending(
+    operators: Operators, change: tuple[str, ...], wait: str, command: tuple[str, ...]
+) -> None:
+    """The check PODS fails until the pod is scheduled, which must only delay the new plan."""
+    operators.killed_at("from sb", *change)
+    operators.killed_at(wait, "abort", "--rollback", "--yes")
+    assert any(pod.node is None for pod in operators.lab.view().pods_of(CENTRAL))
+    done = operators.type(*command, "--yes")
+    assert done.exit_code == ExitCode.OK, done.output
+    assert members(operators) == {FIRST, OLD, THIRD}
+
+
 def test_rollback_is_refused_if_old_node_is_down(operators: Operators) -> None:
     lab = operators.lab
     lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
