@@ -10,6 +10,7 @@ import pytest
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.steps import StopCentral
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.report.plan_script import render_script
 from harness.tape import Tape
@@ -62,3 +63,28 @@ def test_recovery_script_accepts_other_order_in_daemonset(tmp_path: Path) -> Non
     assert health.all_problems(lab.view()) == []
     listed = lab.view().workload("ovs-ovn").env["OVN_DB_IPS"]
     assert listed == view.workload("ovs-ovn").env["OVN_DB_IPS"] != ",".join(lab.view().node_ips)
+
+
+def read_state(lab: Lab) -> tuple[object, ...]:
+    """Return the settings that a recovery changes, and the cluster IDs in the files of the surviving node."""
+    view = lab.view()
+    workloads = [(item.replicas, item.env, item.paused, item.min_ready_seconds) for item in view.workloads]
+    files = [(copy.name, copy.cluster_id) for copy in lab.files(FIRST).copies]
+    return workloads, [node.name for node in view.labelled()], files
+
+
+def test_recovery_script_changes_nothing_if_first_change_is_declined(tmp_path: Path) -> None:
+    spec = ClusterSpec(members=3, begin=(("node-loss", SECOND), ("node-loss", THIRD)))
+    lab = Lab(spec, Tape(seed=3))
+    inject_initial_faults(lab, spec)
+    view = lab.view()
+    plan = build_plan(PlanRequest("guarded", "recover", "", gone=(SECOND, THIRD)), view, lab.files)
+    (tmp_path / "plan.sh").write_text(render_script(plan, plan.forecast(view), view))
+    first_change = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, StopCentral))
+    before = read_state(lab)
+    with Terminal(lab, tmp_path) as terminal:
+        # The first two prompts belong to the checks of the copies.
+        assert terminal.run(("sh", "plan.sh"), go=2) != 0
+    assert f"STOPPED at step {first_change}." in terminal.screen, terminal.screen[-2000:]
+    assert terminal.unknown == []
+    assert read_state(lab) == before

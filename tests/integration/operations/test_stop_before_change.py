@@ -92,6 +92,17 @@ def test_recovery_stops_before_first_change(operators: Operators, monkeypatch: p
         assert find_last_step(announcement) == find_last_step(error_message(result))
 
 
+def test_guided_recovery_changes_nothing_if_first_change_is_declined(operators: Operators) -> None:
+    inject(operators, FaultKind.NODE_DOWN, A, C)
+    before = read_state(operators)
+    steps = recover(operators.lab.view(), (A, C), "", operators.lab.files).steps
+    first_change = next(number for number, step in enumerate(steps, 1) if isinstance(step, StopCentral))
+    result = operators.type("guide", "recover", "--gone", A, "--gone", C, stdin="r\n" * (first_change - 1) + "q\n")
+    assert result.exit_code == ExitCode.OK, result.output
+    assert re.findall(r"(?m)^step (\d+) of", result.stderr)[-1] == str(first_change)
+    assert read_state(operators) == before
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("offset", [1, 3, 6])
 def test_recovery_stops_at_announced_step_after_first_change(
