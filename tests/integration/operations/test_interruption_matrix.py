@@ -25,6 +25,7 @@ ALWAYS = {
     "add-3-pause-change-10-nothing",
     "repair-3-kill-change-4-resume",
     "recover-3-kill-change-4-resume",
+    "restore_offline-5-pause-change-3-rollback",  # The rollback closes a restore that has changed nothing.
 }
 """The cases that CI runs."""
 

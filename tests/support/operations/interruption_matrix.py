@@ -262,7 +262,13 @@ class _Trial:
             return
         # The other verbs have no rollback. The attempt must be rejected, and must leave the run resumable.
         result = self._operators.type("abort", "--rollback", "--yes")
-        error_of(result, BadInput)
+        if self._case.verb in RESTORES and result.exit_code == ExitCode.OK:
+            # A restore that has changed nothing is closed instead, so the backup's rows must not be in place yet.
+            assert self._workload is not None
+            assert not self._workload.is_restored(), result.output
+            error_of(self._operators.type("resume", "--yes"), NothingToDo)
+        else:
+            error_of(result, BadInput)
         self._resume(has_finished=has_finished)
 
     def _run_command(self, *arguments: str) -> bool:
