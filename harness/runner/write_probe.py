@@ -268,25 +268,24 @@ class WriteProbe(ExecutorWrapper):
             pods = [*self._pods(database).values()] if not failures or self._has_lock() else []
             started, client_failures = self.now(), self._client_failures[database]
             seconds = self._attempt_with_fallback(database, pods, write.row) if pods else None
-            if seconds is not None and is_stalled:
-                writes[-1] = replace(write, acknowledged=started + seconds)
-                return
             if seconds is not None:
-                writes.append(replace(write, invoked=started, acknowledged=started + seconds))
+                if is_stalled:
+                    writes[-1] = replace(write, acknowledged=started + seconds)
+                else:
+                    writes.append(replace(write, invoked=started, acknowledged=started + seconds))
                 return
             failures += 1
             self._pod_index[database] += 1
             has_timed_out = self.now() - started >= WRITE_TIMEOUT
-            is_outage = failures >= len(pods) or has_timed_out
-            has_evidence = self._client_failures[database] > first_client_failure or self._has_no_member(database)
-            if is_outage and has_evidence and not is_stalled:
+            if failures < len(pods) and not has_timed_out:
+                continue
+            if not is_stalled and self._has_database_failed(database, since=first_client_failure):
                 is_stalled = True
                 writes.append(write)
-            if is_outage:
-                self._stop_requested.wait(RETRY_DELAY)
+            self._stop_requested.wait(RETRY_DELAY)
             # A member that is down fails quickly, and does not interrupt a stall that the others confirm.
             has_exec_timed_out = has_timed_out and self._client_failures[database] == client_failures
-            if is_outage and (not is_stalled or has_exec_timed_out):
+            if has_exec_timed_out or not is_stalled:
                 elapsed = self.now() - started
                 self._unmeasured[database] += elapsed
                 write = replace(write, invoked=write.invoked + elapsed)
@@ -295,8 +294,13 @@ class WriteProbe(ExecutorWrapper):
         if failures and not is_stalled:  # The probe has stopped, but a failed attempt may have stored the value.
             writes.append(replace(write, invoked=self.now()))
 
-    def _has_no_member(self, database: Database) -> bool:
-        """Check whether the latest view shows that no server can accept a write. A failed query does not show that."""
+    def _has_database_failed(self, database: Database, *, since: int) -> bool:
+        """Check whether ovsdb-client has failed more than ``since`` times, or the latest view shows no running member.
+
+        A failed query does not show that.
+        """
+        if self._client_failures[database] > since:
+            return True
         view = self._view or self.view()
         if statuses := [status for _, status in view.statuses(database)]:
             return not any(status.is_member for status in statuses)
