@@ -5,6 +5,7 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
@@ -29,6 +30,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.commands import CommandCall, require_command_log
 from harness.cluster.spec import TODAY
 from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
+from harness.errors import BadInput
 from harness.executor import LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.invariants import CATALOGUE, Invariant, Violation
@@ -104,7 +106,7 @@ def swap(
     executor: LabExecutor,
     plan: Plan,
     *,
-    pace: Pace = Pace(),  # noqa: B008
+    pace: Pace | float = Pace(),  # noqa: B008
     settle: bool = True,
     own: Sequence[type[Invariant]] = (),
 ) -> Outcome:
@@ -113,8 +115,14 @@ def swap(
     The plan starts once the client has seen a row arrive in sb. ``own`` lists your own invariants, which
     :func:`assert_end` checks in addition to the built-in ones. With ``settle=False``, do not wait for the cluster to
     become healthy. If the run stops, the runner's error is raised, with an explanation of the failure as a note.
+
+    ``pace`` is the pause between two steps, as a :class:`Pace` or in seconds like ``--pace``.
     """
     __tracebackhide__ = True
+    if not isinstance(pace, Pace):
+        if not isinstance(pace, int | float) or not 0 <= pace < math.inf:
+            raise BadInput(f"pace={pace!r} is invalid", todo="pass the seconds between two steps, such as pace=15")
+        pace = Pace(between=pace)
     with ObservedBlock(executor, plan, settle=settle, own=own) as observation:
         observation.run(plan, pace=pace)
     return observation.outcome

@@ -15,6 +15,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.campaign import BaselineFailed
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.replay import replay_case
 from harness.rehearsal.single_run import RunSummary, Verdict
 
 
@@ -44,9 +45,9 @@ def run_once(case: Case) -> RunSummary:
     """Run a case with an export. Run its steps instead if the lab cannot execute the text."""
     assert case.export is not None
     try:
-        return single_run.run(case, tell=True)
+        return replay_case(case)
     except UnsupportedExport as error:
-        return single_run.run(remove_export(case, case.export.name, f"{error.seen}: {error.why}"), tell=True)
+        return replay_case(remove_export(case, case.export.name, f"{error.seen}: {error.why}"))
 
 
 def check_export(case: Case) -> Case:

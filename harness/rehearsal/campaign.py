@@ -33,6 +33,7 @@ from harness.rehearsal.exposure import Exposure, measure_exposure
 from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
+from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.rebind import translate_to_backend
@@ -41,6 +42,7 @@ from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
 from harness.rehearsal.worker_pool import WorkerKilled
+from harness.rehearsal.worst_stalls import Stall
 from harness.util.signals import Halted, StopFlag, allow_interruption
 from harness.util.tagged_text import keep_tags
 
@@ -138,6 +140,7 @@ class Rehearsal:
         switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
         fault_free_stall: The longest write stall of that run, in seconds.
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
+        idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
     """
 
     case: Case
@@ -160,6 +163,7 @@ class Rehearsal:
     switch_restarts: SwitchRestarts | None = None
     fault_free_stall: float = 0.0
     command_step_count: int = 0
+    idle_stall: Stall | None = None
 
     @property
     def complete(self) -> bool:
@@ -169,7 +173,9 @@ class Rehearsal:
     def untested_steps(self) -> list[int]:
         """Return the steps that modify the cluster and were not tested with every selected fault type."""
         tried = self.tally.tried
-        names = set(self.troubles).difference(fault.name for fault in catalogue.COMMAND_FAULTS)
+        # A command fault applies only to a command step, and the new node has a misconfiguration from the start.
+        not_at_each_step = (*catalogue.COMMAND_FAULTS, *catalogue.MISCONFIGURATIONS)
+        names = set(self.troubles).difference(fault.name for fault in not_at_each_step)
         return [step for step in sorted(self.changing) if any((step, name) not in tried for name in names)]
 
     @property
@@ -495,6 +501,7 @@ def run_rehearsal(
     stopped = _run_cases(request, cases.limit(request.runs), tally, sample, classifier, stop, listener)
     if not stopped and request.runs and request.runs < cases.total:
         stopped = f"--runs {request.runs}"
+    idle_stall = _compare_with_idle_cluster(request, tally)
     repeated = DeterminismCheck()
     if request.backend == "sim" and not stop.signal_received:
         stop.set_deadline(request.deadline(RERUNS_END_FRACTION))
@@ -525,7 +532,19 @@ def run_rehearsal(
         switch_restarts=cases.switch_restarts,
         fault_free_stall=cases.fault_free_stall,
         command_step_count=cases.command_step_count,
+        idle_stall=idle_stall,
     )
+
+
+def _compare_with_idle_cluster(request: RehearsalRequest, tally: RehearsalTally) -> Stall | None:
+    """Return the stall that the fault with the worst stall causes on an idle cluster, or None if it is unknown.
+
+    This takes one short run per member. It also runs after Ctrl-C, which is a normal way to end a rehearsal.
+    """
+    worst, deadline = tally.worst_stalls.with_fault, request.deadline(1.0)
+    if worst is None:
+        return None
+    return measure_idle_stall(worst.case, is_stopped=lambda: deadline is not None and time.monotonic() >= deadline)
 
 
 def _shrink_failure(failure: FailureGroup, controls: Controls, stop: StopFlag) -> None:

@@ -43,6 +43,8 @@ class Exposure:
             failure, or None if no number is sufficient. A different order of steps may need fewer members.
         step_noun: What the step numbers count, which is "change" for a script.
         removes_first: Whether a healthy member was removed before its replacement was added.
+        pod_restarts: The number of member restarts during the exposure. A real pod can restart more slowly than a
+            simulated one, so this number carries over to a real cluster better than the seconds do.
     """
 
     steps: tuple[ExposedStep, ...]
@@ -51,6 +53,7 @@ class Exposure:
     sufficient_members: int | None
     step_noun: str = "step"
     removes_first: bool = False
+    pod_restarts: int = 0
 
     @property
     def seconds(self) -> float:
@@ -100,7 +103,26 @@ def summarize_periods(periods: Sequence[Period], *, has_finished: bool, is_rebui
         members=members,
         sufficient_members=None if missing is None else members + missing,
         removes_first=not is_rebuilt and _removes_first(periods),
+        pod_restarts=_count_exposed_restarts(periods),
     )
+
+
+def _count_exposed_restarts(periods: Sequence[Period]) -> int:
+    """Count how often a member stops and returns, with a fault tolerance of 0 at some time in between."""
+    restarts = 0
+    has_run: set[str] = set()
+    restarting: set[str] = set()
+    for period in periods:
+        members = {host for standing in period.standings for host in standing.members}
+        down = {host for standing in period.standings for host in standing.members if host not in standing.live}
+        running = members - down
+        # A member that is kicked while it is down does not return, so its stop is not a restart.
+        restarts += len(restarting & running)
+        restarting &= down
+        if period.tolerance == 0:
+            restarting |= down & has_run
+        has_run |= running
+    return restarts
 
 
 def _removes_first(periods: Sequence[Period]) -> bool:

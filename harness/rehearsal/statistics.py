@@ -17,6 +17,7 @@ from harness.rehearsal.cell_results import CellResults, RunResult
 from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.worst_stalls import WorstStalls
 from harness.util.tagged_text import find_tag
 
 FaultStepCombination = tuple[int, str]
@@ -70,7 +71,9 @@ class RehearsalTally:
         tried: The (step number, fault name) combinations that were tested.
         by_cell: The worst run and the verdicts of each of those combinations.
         by_invariant: The number of failed runs that violated each invariant.
-        worst: The worst value of each metric, such as the time without quorum. Exempt runs are left out.
+        worst: The worst value of each metric, such as the time without quorum. Exempt runs and runs whose fault had
+            no effect are left out.
+        worst_stalls: The worst write stalls, with and without the interference of another actor.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
         skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
@@ -86,6 +89,7 @@ class RehearsalTally:
         self.by_cell: dict[FaultStepCombination, CellResults] = {}
         self.by_invariant: Counter[str] = Counter()
         self.worst: dict[str, WorstValue] = {}
+        self.worst_stalls = WorstStalls()
         self.passed_with_quorum_loss = 0
         self.exposure_cost = FailureCost()
         self.skipped_handovers = SkippedHandovers()
@@ -121,6 +125,7 @@ class RehearsalTally:
     def add(self, summary: RunSummary) -> None:
         self.runs += 1
         self.exposure_cost.add(summary)
+        self.worst_stalls.add(summary)
         self.skipped_handovers.add(summary.switch_restarts, summary.case.hits)
         self.skipped_steps.update(summary.skipped_steps or ())
         self.verdicts[summary.verdict] += 1
@@ -133,7 +138,7 @@ class RehearsalTally:
         result = RunResult.from_summary(summary)
         for combination in sorted(combinations):
             self.by_cell.setdefault(combination, CellResults(result)).add(result)
-        if summary.verdict is not Verdict.LAID:
+        if summary.verdict not in (Verdict.LAID, Verdict.VOID):
             self._update_worst(summary)
         if summary.verdict in (Verdict.DONE, Verdict.REFUSED) and _has_lost_quorum(summary):
             self.passed_with_quorum_loss += 1

@@ -1,7 +1,7 @@
 """Build the HTML report of a rehearsal, in the order in which a change board reads it.
 
-The verdict and the cluster's identity come first, and then a grid of all results. The measurements, the plan, the
-rollback and the remaining risks follow. The details of the test and the timelines come last.
+The verdict, the worst stalls and the exempt runs come first, and then the cluster's identity and a grid of all results.
+The measurements, the plan, the rollback and the other risks follow. The details of the test and the timelines are last.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from harness.report.rehearsal_parts.grid import build_grid
 from harness.report.rehearsal_parts.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_parts.results import build_faults_section, build_results_section
 from harness.report.rehearsal_parts.risks import build_risks_section
+from harness.report.rehearsal_parts.summary import build_summary_sections
 from harness.report.rehearsal_text import (
     conclusion_lines,
     find_worst_failure,
@@ -85,6 +86,7 @@ def rehearsal_page(
         runs=tuple(runs),
         backend=rehearsal.backend,
         grid=build_grid(rehearsal, plan.steps, fails_without_faults=fault_free.has_failed),
+        highlights=tuple(build_summary_sections(replace(rehearsal, fault_free_stall=max(fault_free.stalls)))),
         sections=(
             build_results_section(rehearsal, fault_free),
             build_plan_section(rehearsal, plan, view, baseline),

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shlex
+import textwrap
 import time
 from collections import Counter, deque
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -42,7 +44,8 @@ from harness.report.rehearsal_parts.brief import (
     list_disruptions,
     list_omissions,
 )
-from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_lines
+from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_lines, summarize_exposure
+from harness.report.rehearsal_parts.stalls import list_stall_warnings, stall_data, stall_lines
 from harness.report.switch_text import format_switch_facts, serialize_restarts
 from harness.report.tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count
@@ -140,6 +143,12 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     return shlex.join([*line, *(["--", *replay_arguments.arguments] if replay_arguments.arguments else [])])
 
 
+def stall_replay_command(rehearsal: Rehearsal, case: Case) -> str:
+    """Return the command that replays ``case`` on the backend that measured its stall."""
+    backend = rehearsal.backend if case.hits else "sim"  # The run without faults is always simulated.
+    return replay_command(case, rehearsal.options, backend)
+
+
 def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
     """Describe how many faults or pairs of faults a rehearsal tests, for example ``3,182 single faults``."""
     kinds = {"": "single faults", "covering": "fault pairs (covering array)", "all": "fault pairs"}
@@ -169,6 +178,8 @@ def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str
 
 def _count_first_round(rehearsal: Rehearsal) -> int:
     """Return the number of runs that try every fault type at every step, or 0 if ``rehearsal`` does not show it."""
+    if set(catalogue.FAULTS).issubset(rehearsal.troubles) and rehearsal.command_step_count:
+        return rehearsal.cells  # The command faults apply only to some steps, so the estimate below would be too low.
     # A misconfiguration takes one run, and any other fault takes one for each step.
     at_start = [fault.name for fault in catalogue.MISCONFIGURATIONS]
     at_each_step = [name for name in rehearsal.troubles if name not in at_start]
@@ -200,11 +211,13 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     If ``details`` is false, explain only one failure, and end with the verdict, its cause and the next command.
     """
     if not details:
-        verdict = short_verdict_line(rehearsal)
-        conclusion = [verdict, *conclusion_lines(rehearsal)]
+        verdict, remarks = short_verdict_line(rehearsal), conclusion_lines(rehearsal)
+        impact = [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
         if find_worst_failure(rehearsal) is not None:  # A failure ends with its verdict, its cause and its replay.
-            _, cause, *releases = conclusion
-            conclusion = [*releases, verdict, cause]
+            cause, *releases = remarks
+            conclusion = [*impact, *releases, verdict, cause]
+        else:
+            conclusion = [verdict, *remarks, *impact]
         return [*_evidence_lines(rehearsal), *conclusion, _suggest_next_command(rehearsal)]
     tally = rehearsal.tally
     lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
@@ -214,6 +227,8 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
     lines += format_releases([rehearsal.case.spec.versions])
     lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
+    lines += [f"{warning.label}: {warning.text}" for warning in list_stall_warnings(rehearsal)]
+    lines += [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     lines += [
         f"{label}: {text}" for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers)
@@ -225,6 +240,24 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
     omitted = len(tally.failures) - MAX_TRACED_FAILURES
     lines += ["", f"{format_count(omitted, 'more failure')} not shown; use -o json to list all"] if omitted > 0 else []
     return [*lines, "", *_metric_lines(rehearsal), "", *fault_table(tally), *attributed_failure_lines(tally)]
+
+
+def _stall_lines(rehearsal: Rehearsal) -> list[str]:
+    if not rehearsal.tally.runs:
+        return []
+    return list(stall_lines(rehearsal, partial(stall_replay_command, rehearsal)))
+
+
+def _risk_lines(rehearsal: Rehearsal) -> list[str]:
+    """Return the lines that name the faults of the exempt runs, which the stalls and the verdict leave out."""
+    counts: Counter[str] = Counter()
+    for failure in rehearsal.tally.attributed_failures:
+        counts.update(failure.fault_counts)
+    if not counts:
+        return []
+    runs = format_count(rehearsal.tally.exempt_runs, "exempt run")
+    line = f"risk: the fault alone broke the cluster in {runs}: {', '.join(sorted(counts))}"
+    return textwrap.wrap(line, WIDTH, subsequent_indent="      ", break_on_hyphens=False)
 
 
 def _failure_lines(failure: FailureGroup, *, details: bool) -> Iterator[str]:
@@ -280,14 +313,11 @@ def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
     tally, exposure = rehearsal.tally, rehearsal.exposure
     yield from list_disruptions(rehearsal.fault_free_stall, tally.skipped_handovers)
     if exposure is not None and exposure.steps:
-        duration = "after the change" if exposure.is_permanent else f"for {exposure.seconds:.0f} s"
-        yield Remark("warning", f"no fault tolerance {duration}")
+        yield summarize_exposure(exposure)
     if tally.passed_with_quorum_loss:
         runs = format_count(tally.passed_with_quorum_loss, "run")
         yield Remark("warning", _describe_quorum_losses(tally), f"quorum loss in {runs}")
-    if tally.exempt_runs:
-        runs = format_count(tally.exempt_runs, "exempt run")
-        yield Remark("warning", f"the fault alone broke the cluster in {runs}", runs)
+    yield from list_stall_warnings(rehearsal)
 
 
 def _describe_quorum_losses(tally: RehearsalTally) -> str:
@@ -408,7 +438,7 @@ def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
     """
     if not tally.attributed_failures:
         return []
-    lines = ["", "failures attributed to the fault, not to the procedure (see docs/how-to/rehearse.md):"]
+    lines = ["", "failures attributed to the fault, not to the procedure (see ovnswap explain exempt):"]
     for failure in tally.attributed_failures:
         faults = _list_faults(failure)
         first = ", ".join(str(fault) for fault in failure.shortest_run.case.hits)
@@ -568,6 +598,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "faultsChosen": list(rehearsal.troubles),
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
         "worst": worst_metrics_data(tally),
+        "stalls": stall_data(rehearsal, partial(stall_replay_command, rehearsal)),
         "switchRestarts": serialize_restarts(rehearsal.switch_restarts),
         "runsWithSkippedHandovers": tally.skipped_handovers.runs,
         "exposure": exposure_data(

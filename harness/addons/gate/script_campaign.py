@@ -73,11 +73,13 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
+from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
 from harness.report.json_data import dump
 from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_facts
+from harness.report.rehearsal_parts.stalls import format_run_stalls
 from harness.report.rehearsal_text import event_log_lines, summary_data
 from harness.report.switch_text import format_run_restarts, format_switch_facts, serialize_restarts
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP
@@ -506,14 +508,14 @@ def summarize_run(ran: ScriptRun) -> str:
 def run_script_once(script: Script, case: Case, words: ReplayArguments, form: str) -> tuple[str, ExitCode]:
     """Run ``case`` once, and return the formatted event log and the exit code."""
     result = script.run(case, never)
-    summary = summarize_script_run(case, result)
+    summary = add_impact_events(summarize_script_run(case, result), result.judged.history, result.pod_stops)
     code = ExitCode.FAILED if summary.reasons else ExitCode.OK
     if form == "json":
         summary = replace(summary, explanation=explain_script_failure(result))
         return dump(summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += _format_known_issue(result)
-    report += format_run_restarts(summary.switch_restarts)
+    report += [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
     if script.stubs:
         report.append(describe_stubs(script.stubs))
     report += _format_stub_advice(result)

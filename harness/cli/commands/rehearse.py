@@ -68,15 +68,18 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
+from harness.rehearsal.replay import ImpactEvent, replay_case
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.stall_limit import select_stall_limit
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
 from harness.report.rehearsal_parts.lab_origin import LabOrigin
+from harness.report.rehearsal_parts.stalls import format_run_stalls
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.report.switch_text import format_run_restarts
 from harness.report.tested_releases import format_releases, serialize_releases
 from harness.util.signals import block_signals
+from harness.util.tagged_text import has_tag
 
 if TYPE_CHECKING:
     from harness.cli.inputs.runbooks import SelectedRunbook
@@ -606,7 +609,7 @@ def _run_once(
     try:
         with live_events(backend) as recorder:
             if case.export is None:
-                summary = single_run.run(translate_to_backend(case, backend), backend, tell=True, recorder=recorder)
+                summary = replay_case(translate_to_backend(case, backend), backend, recorder)
             else:
                 from harness.cli._export_rehearsal import run_once
 
@@ -624,8 +627,10 @@ def _run_once(
     ovs_bug = explain_ovs_bug(summary) if backend == "sim" else ""
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and path is None:
-        del event_log[:-1]  # The events were already printed during the run, so print only the last line.
-    event_log[-1:-1] = [f"{'':11}{line}" for line in format_run_restarts(summary.switch_restarts)]
+        # The other events were already printed during the run.
+        event_log[:-1] = [line for line in event_log[:-1] if has_tag(line, *ImpactEvent)]
+    measurements = [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
+    event_log[-1:-1] = [f"{'':11}{line}" for line in measurements]
     if summary.has_failed:
         event_log += ["", *explanation_lines(summary)]
     fields = {

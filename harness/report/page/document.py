@@ -91,13 +91,18 @@ class ReportRun:
 
 @dataclass(frozen=True, slots=True)
 class PageSection:
-    """A part of a report with its own heading. ``points`` are shown as a list, and ``replay`` is a command."""
+    """A part of a report with its own heading. ``points`` are shown as a list, and ``replay`` is a command.
+
+    ``commands`` are (label, command) pairs below the tables. With ``folds_commands``, the reader has to expand them.
+    """
 
     title: str
     facts: tuple[tuple[str, str], ...] = ()
     points: tuple[str, ...] = ()
     tables: tuple[Table, ...] = ()
     replay: str = ""
+    commands: tuple[tuple[str, str], ...] = ()
+    folds_commands: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +130,8 @@ class Page:
     """The lines below ``summary``, with the cause of a failure or the limits of a pass."""
     grid: Grid | None = None
     """The results by step and fault type, which appear before ``tables``."""
+    highlights: tuple[PageSection, ...] = ()
+    """The sections directly below the verdict. Only the explanation of a failure comes before them."""
 
     @property
     def lab_label(self) -> str:

@@ -7,6 +7,7 @@ from typing import Any
 
 from harness.rehearsal.case import Case
 from harness.rehearsal.exposure import Exposure, FailureCost
+from harness.report.rehearsal_parts.brief import Remark
 from harness.util.phrases import count_noun
 
 
@@ -23,7 +24,7 @@ def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = 
     if exposure is None or not exposure.steps:
         return []
     steps = _format_steps([step.number for step in exposure.steps], exposure.step_noun)
-    when = f"no fault tolerance for {exposure.seconds:.0f} s in {steps}"
+    when = f"no fault tolerance for {exposure.seconds:.0f} s in {steps} ({_describe_lab_time(exposure)})"
     if exposure.is_permanent:
         when += ", and still none at the end"
     if cluster:
@@ -32,6 +33,21 @@ def exposure_facts(exposure: Exposure | None, cost: FailureCost, cluster: str = 
     if exposure.removes_first:
         facts.append(("order", "add the new node before you remove the old one, which shortens this exposure"))
     return [*facts, ("members", _describe_members(exposure))]
+
+
+def _describe_lab_time(exposure: Exposure) -> str:
+    if not exposure.pod_restarts:
+        return "lab time"
+    return f"lab time, with {count_noun(exposure.pod_restarts, 'pod restart')}; real pods can take longer"
+
+
+def summarize_exposure(exposure: Exposure) -> Remark:
+    """Return the warning about ``exposure`` for a short report."""
+    if exposure.is_permanent:
+        return Remark("warning", "no fault tolerance after the change")
+    duration = f"no fault tolerance for {exposure.seconds:.0f} s"
+    restarts = f", {count_noun(exposure.pod_restarts, 'pod restart')}" if exposure.pod_restarts else ""
+    return Remark("warning", f"{duration} ({_describe_lab_time(exposure)})", f"{duration} (lab time{restarts})")
 
 
 def _format_steps(numbers: Sequence[int], noun: str) -> str:
@@ -87,6 +103,7 @@ def exposure_data(exposure: Exposure | None, cost: FailureCost, replay: Callable
         "steps": [
             {"step": step.number, "title": step.title, "seconds": round(step.seconds, 1)} for step in exposure.steps
         ],
+        "podRestarts": exposure.pod_restarts,
         "remainsAfterChange": exposure.is_permanent,
         "members": exposure.members,
         "sufficientMembers": exposure.sufficient_members,

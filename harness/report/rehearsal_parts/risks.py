@@ -11,11 +11,9 @@ from harness.rehearsal.single_run import Verdict
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_parts.exposure_text import exposure_facts
-from harness.report.rehearsal_parts.results import describe_fault
 from harness.report.rehearsal_text import describe_coverage, describe_gaps
 from harness.report.switch_text import format_switch_facts
 from harness.report.text import describe_checks
-from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -26,8 +24,7 @@ def build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
     """Return the section with the exposure, the faults that do damage, and the limits of the rehearsal."""
     risks = (*_measured_risks(rehearsal), *_plan_risks(plan), *_untested_risks(rehearsal))
     table = Table("", ("risk", "description"), tuple((label, clean(text)) for label, text in risks))
-    exempt = _exempt_runs_table(rehearsal)
-    return PageSection("Remaining risks", tables=(table, exempt) if exempt.rows else (table,))
+    return PageSection("Remaining risks", tables=(table,))
 
 
 def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
@@ -69,13 +66,3 @@ def _untested_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         "later changes",
         "This report does not cover later changes to the cluster. Run ovnswap check just before the change.",
     )
-
-
-def _exempt_runs_table(rehearsal: Rehearsal) -> Table:
-    rows = []
-    for failure in rehearsal.tally.attributed_failures:
-        names = dict.fromkeys(name for key in failure.fault_counts for name in key.split(", "))
-        faults = "; ".join(f"{name} ({describe_fault(name)})" for name in names)
-        damage = format_violation(failure.shortest_run.reasons[1])  # The first reason is the exemption.
-        rows.append((str(failure.count), faults, damage, clean(failure.attribution_reason)))
-    return Table("Exempt runs", ("runs", "faults", "example of the damage", "why they are exempt"), tuple(rows))

@@ -128,3 +128,22 @@ def test_exposure_advises_order_before_more_members_if_replacement_removes_first
 
     labels = [label for label, _ in exposure_facts(exposure, FailureCost())]
     assert labels == ["exposure", "cost", *(["order"] if is_advised else []), "members"]
+
+
+@pytest.mark.parametrize(
+    ("states", "restarts"),
+    [
+        ([(3, 3), (2, 3), (2, 3), (3, 3), (2, 3), (3, 3)], 2),
+        ([(5, 5), (4, 5), (5, 5)], 0),
+        ([(3, 3), (2, 3), (2, 2)], 0),
+        ([(3, 3), (3, 4), (4, 4)], 0),
+    ],
+    ids=["two restarts", "tolerates failure", "kicked while down", "first start"],
+)
+def test_exposure_counts_restarts_without_fault_tolerance(states: list[tuple[int, int]], restarts: int) -> None:
+    periods = [period(step, running, members) for step, (running, members) in enumerate(states, start=1)]
+    exposure = summarize_periods(periods, has_finished=True, is_rebuilt=False)
+    assert exposure.pod_restarts == restarts
+    text = dict(exposure_facts(exposure, FailureCost())).get("exposure", "")
+    assert ("pod restarts" in text) == bool(restarts)
+    assert ("lab time" in text) == bool(exposure.steps)

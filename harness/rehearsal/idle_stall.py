@@ -1,0 +1,46 @@
+"""Measure the write stall that a fault causes while no procedure runs, to show how much a change adds to it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from harness.cluster.procedure_names import PlanVerb
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
+from harness.rehearsal.control_run import READ_ONLY_PLAN, idle_cluster_case
+from harness.rehearsal.faults import catalogue
+from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.worst_stalls import Stall
+
+PERMANENT_FAULT_SECONDS = 120.0
+"""The simulated seconds for which an idle cluster keeps a fault that does not end by itself."""
+
+
+def measure_idle_stall(case: Case, is_stopped: Callable[[], bool] = lambda: False) -> Stall | None:
+    """Simulate the fault of ``case`` on each member of the cluster before the change, and return the worst stall.
+
+    Return None if no comparison is possible, or if ``is_stopped`` returns true before all members were tried.
+    """
+    # A recovery starts without quorum, so its idle cluster accepts no writes even without the fault.
+    if len(case.hits) != 1 or case.wanted.verb == PlanVerb.RECOVER:
+        return None
+    fault = catalogue.get_fault(case.hits[0].trouble)
+    if not fault.faults or fault in catalogue.MISCONFIGURATIONS:
+        return Stall(0.0, case)  # An idle cluster has neither a run nor a new node that this fault could affect.
+    if fault.hands is catalogue.OperatorFault.NODE_DELETED:
+        fault = catalogue.get_fault("node-loss")  # An idle cluster has no old node, so any member can be the lost one.
+    # The lab ends all faults after the last step, so it would restore a lost node immediately. A pause between two
+    # read-only steps keeps the node down.
+    plan = replace(READ_ONLY_PLAN, steps=READ_ONLY_PLAN.steps * 2)
+    pause = 0.0 if fault.duration else PERMANENT_FAULT_SECONDS
+    stalls = []
+    for node in case.spec.node_names()[: case.spec.members]:
+        if is_stopped():
+            return None
+        idle = idle_cluster_case(case.spec, fault.name, node, seed=case.seed, move_leader=case.moved)
+        idle = replace(idle, wanted=replace(idle.wanted, given=plan), pace=pause, core=case.core)
+        summary = single_run.run(idle)
+        if summary.verdict is not Verdict.VOID:
+            stalls.append(Stall.from_summary(summary))
+    return max(stalls, key=lambda stall: stall.rank, default=Stall(0.0, case))

@@ -1,0 +1,91 @@
+"""Run one case for a user who reads its event log, and add the write stalls and the pod restarts to that log.
+
+The events are added after the run, so they change neither its digest nor which failure a rehearsal selects.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from enum import Enum, auto
+
+from harness.cluster import DATABASES
+from harness.cluster.client_history import History
+from harness.cluster.runs.pod_stops import PodStop, StopReason, read_pod_stops
+from harness.rehearsal.case import Case
+from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.single_run import RehearsalRun, RunSummary
+from harness.runner.recorder import RunRecorder
+from harness.util.tagged_text import tag
+
+MIN_LOGGED_STALL_SECONDS = 3.0
+"""The length above which a stall is logged. The client writes once per second, so a shorter gap is normal."""
+_POD_STOP_MESSAGES = {
+    StopReason.ROLLOUT: "Kubernetes replaces the ovn-central pod on {node} (rollout)",
+    StopReason.SCALE_DOWN: "Kubernetes deletes the ovn-central pod on {node} (scale-down)",
+    StopReason.REQUEST: "Kubernetes deletes the ovn-central pod on {node} (delete or eviction request)",
+    StopReason.NODE_LOST: "Kubernetes deletes the ovn-central pod on {node} (node lost)",
+    StopReason.NODE_AFFINITY: "Kubernetes stops the ovn-central pod on {node} (node affinity)",
+    StopReason.LIVENESS: "Kubernetes restarts ovn-central on {node} (liveness probe failed)",
+    StopReason.EXITED: "Kubernetes restarts ovn-central on {node} (container exited)",
+}
+
+
+class ImpactEvent(Enum):
+    """The tags of the events that this module adds."""
+
+    WRITES_STOPPED = auto()
+    WRITES_RESUMED = auto()
+    WRITES_STILL_STOPPED = auto()
+    POD_STOPPED = auto()
+
+
+def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None = None) -> RunSummary:
+    """Run ``case`` like :func:`harness.rehearsal.single_run.run`, and return its summary with the full event log."""
+    cpu_start, tape = time.process_time(), case.tape()
+    with closing(open_lab(case, backend, tape)) as lab:
+        if recorder is not None:
+            lab.overhear(recorder.record_message)
+        run = RehearsalRun(case, lab, tape, recorder)
+        run.execute()
+        summary = run.summary(cpu_start, tell=True)
+        assert run.history is not None, "a finished run has a write history"
+        return add_impact_events(summary, run.history, read_pod_stops(lab) or ())
+
+
+def add_impact_events(summary: RunSummary, history: History, pod_stops: Sequence[PodStop]) -> RunSummary:
+    """Return ``summary`` with the stalls in ``history`` and the ``pod_stops`` in its event log."""
+    events = [*summary.story, *_list_pod_events(pod_stops, since=history.started), *_list_stall_events(history)]
+    return replace(summary, story=tuple(sorted(events, key=lambda event: event[0])))
+
+
+def _list_pod_events(pod_stops: Sequence[PodStop], since: float) -> Iterator[tuple[float, str]]:
+    for stop in pod_stops:
+        if stop.at >= since:  # Earlier stops belong to the setup of the lab.
+            yield stop.at, tag(_POD_STOP_MESSAGES[stop.reason].format(node=stop.node), ImpactEvent.POD_STOPPED)
+
+
+def _drop_overlaps(stalls: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
+    """Keep only the longest of overlapping stalls.
+
+    Two stalls of sb overlap if ovn-northd delivers an old row during an outage. New writes have not resumed then.
+    """
+    kept: list[tuple[float, float]] = []
+    for start, end in sorted(stalls, key=lambda stall: stall[1] - stall[0], reverse=True):
+        if all(end <= other_start or other_end <= start for other_start, other_end in kept):
+            kept.append((start, end))
+    return sorted(kept)
+
+
+def _list_stall_events(history: History) -> Iterator[tuple[float, str]]:
+    for database in DATABASES:
+        last_write = history.last_acknowledgement(database)
+        for start, end in _drop_overlaps(history.stalls(database, MIN_LOGGED_STALL_SECONDS)):
+            yield start, tag(f"{database}: writes stop", ImpactEvent.WRITES_STOPPED)
+            if end <= last_write:
+                yield end, tag(f"{database}: writes resume after {end - start:,.0f} s", ImpactEvent.WRITES_RESUMED)
+            else:
+                message = f"{database}: writes have not resumed after {end - start:,.0f} s, when the run ends"
+                yield end, tag(message, ImpactEvent.WRITES_STILL_STOPPED)

@@ -1,0 +1,70 @@
+"""Keep the worst write stalls of a rehearsal, separately for failures and for the actions of another actor."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from harness.rehearsal.case import Case
+from harness.rehearsal.faults import catalogue
+from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.single_run import RunSummary, Verdict
+
+OTHER_ACTOR_FAULTS = frozenset(
+    (
+        OperatorFault.SECOND,
+        OperatorFault.OTHER,
+        OperatorFault.KICKS,
+        OperatorFault.RESET,
+        OperatorFault.HELM,
+        OperatorFault.REINSTALL,
+        OperatorFault.TEMPLATE,
+        OperatorFault.HOLDS,
+        OperatorFault.LETS_GO,
+    )
+)
+"""The actions of another operator or tool. A change freeze prevents them, unlike the failure of a node."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """The longest write stall of one run, in nb or sb.
+
+    ``needs_repair`` is true if quorum did not return by itself. The lab then ended the stall by restoring a lost node
+    or by ending the run, so ``seconds`` is only a lower bound.
+    """
+
+    seconds: float
+    case: Case
+    needs_repair: bool = False
+
+    @classmethod
+    def from_summary(cls, summary: RunSummary) -> Stall:
+        return cls(max(summary.stalls), summary.case, needs_repair=summary.ends_without_quorum)
+
+    @property
+    def rank(self) -> tuple[bool, float, str, str]:
+        """The sort key that puts the worst stall last."""
+        # Parallel runs finish in any order, so the case decides a tie.
+        return self.needs_repair, self.seconds, " ".join(map(str, self.case.hits)), str(self.case.source)
+
+
+@dataclass(slots=True)
+class WorstStalls:
+    """The worst stall of the runs in which another actor interfered, and the worst of all other runs with faults."""
+
+    with_fault: Stall | None = None
+    with_other_actor: Stall | None = None
+
+    def add(self, summary: RunSummary) -> None:
+        """Consider the run, unless it is exempt or its fault had no effect. Reports list exempt runs as risks."""
+        if not summary.case.hits or summary.verdict in (Verdict.LAID, Verdict.VOID):
+            return
+        stall = Stall.from_summary(summary)
+        if any(catalogue.get_fault(hit.trouble).hands in OTHER_ACTOR_FAULTS for hit in summary.case.hits):
+            self.with_other_actor = _select_worse(self.with_other_actor, stall)
+        else:
+            self.with_fault = _select_worse(self.with_fault, stall)
+
+
+def _select_worse(previous: Stall | None, stall: Stall) -> Stall:
+    return stall if previous is None or stall.rank > previous.rank else previous

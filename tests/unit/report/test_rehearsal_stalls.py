@@ -1,0 +1,179 @@
+"""A rehearsal states how long writes stall and in which case, and its replay commands show the same stalls."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from harness.cluster import Database
+from harness.cluster.client_history import History, Write
+from harness.cluster.runs.pod_stops import PodStop, StopReason
+from harness.cluster.spec import ClusterSpec
+from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
+from harness.rehearsal.idle_stall import measure_idle_stall
+from harness.rehearsal.replay import ImpactEvent, add_impact_events
+from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.worst_stalls import Stall
+from harness.report.page import render
+from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehearsal_lines
+from harness.util.tagged_text import find_tag
+from tests.support.cli import ovnswap
+from tests.support.html_page import Reader
+from tests.support.messages import labeled, mentions
+from tests.support.rehearsal_page import CASE, FAULT_FREE, build_page, build_rehearsal, faulty_run
+
+NODE_LOSS = faulty_run("9:during:node-loss@ams-1", stalls=(48.0, 71.0))
+RUNS = (
+    faulty_run("3:before:crash@ams-1", stalls=(5.0, 6.0)),
+    NODE_LOSS,
+    faulty_run("7:during:reinstall", stalls=(640.0, 3.0)),
+    faulty_run("4:before:slow-start@ams-3", verdict=Verdict.VOID, stalls=(800.0, 1.0)),
+    faulty_run(
+        "2:before:wipe@ams-2", verdict=Verdict.LAID, reasons=("also idle", "L1: no leader"), stalls=(900.0, 1.0)
+    ),
+)
+REPLACE = ("rehearse", "replace", "kube-ovn-control-plane2", "--with", "kube-ovn-control-plane4")
+
+
+def test_stalls_separate_other_actors_and_omit_exempt_and_ineffective_runs() -> None:
+    data = rehearsal_data(build_rehearsal(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE)))
+    stalls = data["stalls"]
+    assert stalls["withoutFault"]["seconds"] == 2.0
+    assert (stalls["withFault"]["seconds"], stalls["withFault"]["faults"]) == (71.0, ["9:during:node-loss@ams-1"])
+    assert stalls["withFault"]["idleCluster"] == {"seconds": 12.0, "needsRepair": False}
+    assert (stalls["withOtherActor"]["seconds"], stalls["withOtherActor"]["faults"]) == (640.0, ["7:during:reinstall"])
+    assert data["worst"]["stall"]["seconds"] == 640.0
+
+
+@pytest.mark.parametrize("details", [False, True])
+def test_text_has_stalls_and_exempt_faults(details: bool) -> None:
+    rehearsal = build_rehearsal(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE))
+    text = "\n".join(rehearsal_lines(rehearsal, details=details))
+    assert mentions(text, " 2 s", "71 s", "12 s", "640 s", "--at 9:during:node-loss@ams-1", "--at 7:during:reinstall")
+    assert "wipe" in labeled(text, "risk")[0]
+    assert rehearsal.verdict == "passed"
+
+
+@pytest.mark.parametrize(("idle", "is_long"), [(40.0, True), (41.0, False)])
+def test_report_warns_only_if_stall_far_exceeds_idle_cluster(idle: float, is_long: bool) -> None:
+    rehearsal = build_rehearsal((NODE_LOSS,), idle_stall=Stall(idle, CASE))
+    text = "\n".join(rehearsal_lines(rehearsal, details=False))
+    assert any("node-loss" in warning for warning in labeled(text, "warning")) == is_long
+    assert rehearsal_data(rehearsal)["stalls"]["withFault"]["isLong"] == is_long
+    assert not labeled(text, "risk")
+
+
+def test_stall_that_needs_repair_is_worse_than_longer_stall_that_ends() -> None:
+    lost = faulty_run("20:before:node-loss@ams-1", stalls=(20.0, 20.0), ends_without_quorum=True)
+    rehearsal = build_rehearsal((lost, NODE_LOSS))
+    worst = rehearsal_data(rehearsal)["stalls"]["withFault"]
+    assert (worst["seconds"], worst["needsRepair"], worst["isLong"]) == (20.0, True, True)
+    assert "until repair" in "\n".join(rehearsal_lines(rehearsal, details=False))
+
+
+def test_page_has_stalls_and_exempt_runs_before_cluster_facts() -> None:
+    html = render(build_page(RUNS, idle_stall=Stall(12.0, CASE)))
+    top = Reader(html.partition('<section aria-label="Summary">')[0]).text
+    assert mentions(top, "2 s", "71 s", "12 s", "640 s", "--at 7:during:reinstall", "--at 2:before:wipe@ams-2")
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_first_round_has_gaps_only_if_fault_is_missing_at_step(is_complete: bool) -> None:
+    at_start = [fault.name for fault in MISCONFIGURATIONS]
+    rehearsal = build_rehearsal(troubles=(*FAULTS, *at_start), changing={5: "label"}, cells=42, stopped="--runs 42")
+    rehearsal.tally.tried |= {(1, name) for name in at_start} | {(5, name) for name in FAULTS}
+    if not is_complete:
+        rehearsal.tally.tried.remove((5, "crash"))
+    assert bool(describe_gaps(rehearsal)) != is_complete
+    assert ("--runs" in rehearsal_lines(rehearsal, details=False)[-1]) != is_complete
+
+
+def test_event_log_distinguishes_resumed_writes_from_end_of_run() -> None:
+    def build_history(nb: tuple[float, ...], sb: tuple[float, ...]) -> History:
+        times = {Database.NB: nb, Database.SB: sb}
+        return History(10.0, 32.0, tuple(Write(db, "row", at, at) for db in times for at in times[db]))
+
+    # Without its back-off, ovn-northd would have delivered the row of second 20 at second 12.
+    history = replace(build_history((11, 30, 31), (11, 20)), undelayed=build_history((11, 30, 31), (11, 12)))
+    stops = [PodStop(2.0, "ams-1", StopReason.EXITED), PodStop(15.0, "ams-2", StopReason.ROLLOUT)]
+    story = add_impact_events(FAULT_FREE, history, stops).story
+    assert [(at, find_tag(event, ImpactEvent)) for at, event in story] == [
+        (11, ImpactEvent.WRITES_STOPPED),
+        (12, ImpactEvent.WRITES_STOPPED),
+        (15, ImpactEvent.POD_STOPPED),
+        (30, ImpactEvent.WRITES_RESUMED),
+        (32, ImpactEvent.WRITES_STILL_STOPPED),
+    ]
+    assert "ams-2" in story[2][1]
+
+
+@pytest.mark.parametrize("reason", StopReason)
+def test_event_log_names_node_for_every_stop_reason(reason: StopReason) -> None:
+    ((_, event),) = add_impact_events(FAULT_FREE, History(0.0, 1.0, ()), [PodStop(0.5, "ams-2", reason)]).story
+    assert "ams-2" in event
+
+
+def build_case(*faults: str, members: int = 3) -> Case:
+    return replace(CASE, spec=ClusterSpec(members=members), hits=tuple(map(PlannedFault.parse, faults)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "members", "shortest", "longest", "needs_repair"),
+    [
+        ("clients-only@leaver", 3, 45, 60, False),
+        ("node-loss@leaver", 3, 3, 30, False),
+        ("node-loss@leaver", 2, 120, 200, True),
+        ("old-node-gone", 3, 3, 30, False),
+        ("operator-pauses", 3, 0, 0, False),
+    ],
+)
+def test_idle_stall_is_worst_of_all_members(
+    fault: str, members: int, shortest: int, longest: int, needs_repair: bool
+) -> None:
+    stall = measure_idle_stall(build_case(f"9:before:{fault}", members=members))
+    assert stall is not None
+    assert shortest <= stall.seconds <= longest
+    assert stall.needs_repair == needs_repair
+
+
+def test_idle_stall_is_unknown_for_fault_pair_or_after_deadline() -> None:
+    assert measure_idle_stall(build_case("1:before:crash@first", "2:before:crash@first")) is None
+    assert measure_idle_stall(build_case("1:before:crash@first"), is_stopped=lambda: True) is None
+
+
+@pytest.mark.slow
+def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
+    options = ("--faults", "node-loss,reinstall,wipe", "--runs", "20", "--jobs", "1")
+    result = ovnswap(*REPLACE, *options, "-o", "json", "--report", str(tmp_path))
+    assert result.exit_code == 0
+    report = json.loads(result.stdout)
+    stalls = report["stalls"]
+    assert stalls["withFault"]["idleCluster"]["seconds"] > stalls["withoutFault"]["seconds"]
+    assert report["exposure"]["podRestarts"] == 2
+    page, text = Reader((tmp_path / "report.html").read_text()).text, (tmp_path / "report.txt").read_text()
+    printed = [line.strip().removeprefix("replay: ") for line in text.splitlines() if "  replay: " in line]
+    assert printed == [stalls["withFault"]["replay"], stalls["withOtherActor"]["replay"]]
+
+    for stall in stalls.values():
+        assert stall["replay"] in page
+        replayed = ovnswap(*shlex.split(stall["replay"])[1:])
+        assert replayed.exit_code == 0
+        lines = [line.strip() for line in replayed.stdout.splitlines()]
+        seconds = f" {stall['seconds']:,.0f} s"
+        assert seconds in next(line for line in lines if line.startswith("stalls: "))
+        resumptions = [line for line in lines if "writes resume" in line]
+        assert any(line.endswith(seconds) for line in resumptions) == ("faults" in stall)
+        assert any("Kubernetes replaces the ovn-central pod on kube-ovn-control-plane" in line for line in lines)
+
+    assert report["laidToTheFault"]
+    for exempt in report["laidToTheFault"]:
+        assert exempt["replay"] in page
+        replayed_data = json.loads(ovnswap(*shlex.split(exempt["replay"])[1:], "-o", "json").stdout)
+        assert (replayed_data["ends"], replayed_data["digest"]) == ("laid", exempt["digest"])
+        assert replayed_data["longestStallSeconds"] == exempt["longestStallSeconds"]
