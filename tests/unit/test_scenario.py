@@ -13,9 +13,11 @@ from harness import OvnswapError, Tape, executors, resumable, scenario
 from harness.cluster import ClusterView
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
 from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
+from harness.runner import Pace
 from harness.runner.explain import remedies
 from harness.util.tagged_text import tag
 from tests.support.cli import OLD_NODE
@@ -36,6 +38,22 @@ def test_scenario_run_checks_custom_invariants() -> None:
         outcome = scenario.swap(lab, guarded.remove(lab.view(), OLD_NODE), own=(KeepsLabel,))
     with pytest.raises(AssertionError, match=rf"^{OLD_NODE} has lost its label \(at \d+:\d\d, OURS-1\)\n"):
         scenario.assert_end(outcome)
+
+
+def test_swap_accepts_pace_in_seconds() -> None:
+    def measure_duration(pace: Pace | float) -> float:
+        with closing(executors.create("sim", ClusterSpec())) as lab:
+            plan = replace(guarded.remove(lab.view(), OLD_NODE), steps=(steps.Sleep(1), steps.Sleep(1)))
+            scenario.swap(lab, plan, pace=pace, settle=False)
+            return lab.now()
+
+    assert measure_duration(15) == measure_duration(Pace(between=15)) == pytest.approx(measure_duration(0) + 15)
+
+
+@pytest.mark.parametrize("pace", [-1, float("nan"), "15"])
+def test_swap_rejects_invalid_pace(pace: float) -> None:
+    with closing(executors.create("sim", ClusterSpec())) as lab, pytest.raises(BadInput):
+        scenario.swap(lab, guarded.remove(lab.view(), OLD_NODE), pace=pace)
 
 
 def test_summary_calls_built_in_plan_with_own_steps_custom() -> None:

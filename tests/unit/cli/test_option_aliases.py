@@ -97,7 +97,7 @@ def test_stop_on_option_accepts_both_names_for_quorum_loss(value: str, expected:
 
 @pytest.mark.parametrize(("alias", "role"), [("old-node", "leaver"), ("new-node", "newcomer")])
 def test_at_option_accepts_alias_for_node_role(alias: str, role: str) -> None:
-    with mock.patch("harness.rehearsal.single_run.run", side_effect=KeyboardInterrupt) as run:
+    with mock.patch("harness.cli.commands.rehearse.replay_case", side_effect=KeyboardInterrupt) as run:
         result = ovnswap("rehearse", "replace", NODE, "--with", SPARE, "--at", f"3:before:crash@{alias}")
 
     assert result.exit_code == ExitCode.INTERRUPTED

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -70,8 +71,12 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     )
     assert replayed.returncode == 1, replayed.stderr
     event_log, _, explanation = replayed.stdout.partition("\n\n")
-    *events, switch_restarts, outcome = event_log.splitlines()
-    assert [*events, outcome] == trace
+    *events, switch_restarts, stalls, outcome = event_log.splitlines()
+    # Only a single run also logs the stalls and the pod restarts.
+    added = [event for event in events if re.search(r" s  (Kubernetes|[ns]b: writes) ", event)]
+    assert added
+    assert [*(event for event in events if event not in added), outcome] == trace
+    assert stalls.split()[0] == "stalls:"
     assert switch_restarts.split()[0] == "ovs-ovn:"
     assert explanation
     assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())

@@ -127,6 +127,7 @@ def test_reports_name_ovs_bug(monkeypatch: pytest.MonkeyPatch) -> None:
         return replace(result, verdict=Verdict.UNSAFE, reasons=(LOST_ENTRY,)) if has_bug else result
 
     monkeypatch.setattr(single_run, "run", run_with_bug)
+    monkeypatch.setattr("harness.cli.commands.rehearse.replay_case", lambda case, *_: run_with_bug(case))
     monkeypatch.setattr(worker_pool, "run", lambda cases, *_: map(run_with_bug, cases))
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     single = ovnswap(*REMOVE, "--ovs", "3.5", "--at", f"9:before:crash@{FIRST}")

@@ -27,7 +27,7 @@ def page() -> Page:
 
 
 def test_page_starts_with_verdict_and_identity(page: Page) -> None:
-    top = Reader(render(page).partition("<body>")[2].partition("<h2>")[0]).text
+    top = Reader(render(page).partition("<body>")[2].partition("<h2>Results")[0]).text
     assert "passed simulated" in top
     assert mentions(top, NB_ID, SB_ID, "ams.txt", "10.7.0.2", "2025-03-09 14:30", "1.31", "v1.14.5", __version__)
     assert ORIGIN.assumptions[0] in top
@@ -84,7 +84,9 @@ def test_rollback_names_command_and_first_kick(page: Page) -> None:
 
 def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
     text = section_text(page, "Remaining risks")
-    assert mentions(text, "37 s", "step 9", "wipe", FAULTS["wipe"].words, "no leader", "also when idle")
+    assert mentions(text, "37 s", "step 9")
+    exempt = section_text(page, "Remaining risks: exempt runs")
+    assert mentions(exempt, "wipe", FAULTS["wipe"].words, "no leader", "also when idle")
     labels = {row[0] for row in page.sections[3].tables[0].rows}
     assert labels >= {"exposure", "quorum loss", "unfinished change", "exempt runs"}
     narrow = build_page(troubles=("bridge",))

@@ -71,7 +71,7 @@ def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
 def test_report_has_identity_date_and_assumptions_of_cluster_file(tmp_path: Path) -> None:
     cluster = str(TRANSCRIPTS_DIR / "clusters" / "version-1.txt")
     result = ovnswap("rehearse", "remove", OLD_NODE, cluster, "--runs", "1", "--jobs", "1", "--report", str(tmp_path))
-    top = Reader((tmp_path / "report.html").read_text().partition("<h2>")[0]).text
+    top = Reader((tmp_path / "report.html").read_text().partition("<h2>Results")[0]).text
     assert mentions(top, "2026-11-24 09:30", "26b37dad-1b2d-54d9-84b5-22cd726bb4e6", "1.27")
     assumptions = [line.removeprefix("assumed: ") for line in result.stderr.splitlines() if line.startswith("assumed")]
     assert assumptions

@@ -80,7 +80,10 @@ def test_lint_failure_comes_last_and_does_not_count_runs() -> None:
 def test_command_reports_unexecuted_step_in_short_pass(command: str, argument: str) -> None:
     result = ovnswap(command, f"{__name__}:remove_and_notify", argument, "--runs", "2", "--jobs", "1")
     assert result.exit_code == 0, result.output
-    assert_is_short_sample(result.stdout.splitlines())
+    lines = result.stdout.splitlines()
+    stall_details = [line for line in lines if line.startswith(" ")]
+    assert len(stall_details) <= 7
+    assert_is_short_sample([line for line in lines if line not in stall_details])
     assert "limits: 1 command step not executed" in result.stdout
     assert not labeled(result.stderr, "first failure")
 
