@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 import shlex
 import textwrap
 import time
@@ -34,6 +35,7 @@ from harness.rehearsal.receipt import (
     is_interrupted,
     worst_metrics_data,
 )
+from harness.rehearsal.replay import ImpactEvent
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report.rehearsal_parts.brief import (
@@ -535,9 +537,16 @@ def explanation_lines(summary: RunSummary) -> list[str]:
 
 
 def _collapse_repeated_attempts(events: Sequence[tuple[float, str]]) -> list[tuple[float, str]]:
-    """Replace the attempts that have the same events as the preceding attempt with one entry that counts them."""
+    """Replace the attempts that have the same events as the preceding attempt with one entry that counts them.
+
+    Stalls and pod restarts do not belong to an attempt, so they are always kept.
+    """
     attempts: list[list[tuple[float, str]]] = [[]]
+    impact: list[tuple[float, str]] = []
     for event in events:
+        if has_tag(event[1], *ImpactEvent):
+            impact.append(event)
+            continue
         attempts[-1].append(event)
         if has_tag(event[1], AttemptEvent.ENDED):
             attempts.append([])
@@ -547,7 +556,7 @@ def _collapse_repeated_attempts(events: Sequence[tuple[float, str]]) -> list[tup
         collapsed += first
         if repeats:
             collapsed.append((repeats[-1][-1][0], f"{format_count(len(repeats), 'more attempt')} had the same events"))
-    return collapsed
+    return list(heapq.merge(collapsed, impact, key=lambda event: event[0]))
 
 
 def event_log_lines(summary: RunSummary) -> Iterator[str]:

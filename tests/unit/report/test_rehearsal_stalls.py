@@ -101,15 +101,15 @@ def test_event_log_distinguishes_resumed_writes_from_end_of_run() -> None:
     # Without its back-off, ovn-northd would have delivered the row of second 20 at second 12.
     history = replace(build_history((11, 30, 31), (11, 20)), undelayed=build_history((11, 30, 31), (11, 12)))
     stops = [PodStop(2.0, "ams-1", StopReason.EXITED), PodStop(15.0, "ams-2", StopReason.ROLLOUT)]
-    story = add_impact_events(FAULT_FREE, history, stops).story
-    assert [(at, find_tag(event, ImpactEvent)) for at, event in story] == [
+    events = add_impact_events(FAULT_FREE, history, stops).story
+    assert [(at, find_tag(event, ImpactEvent)) for at, event in events] == [
         (11, ImpactEvent.WRITES_STOPPED),
         (12, ImpactEvent.WRITES_STOPPED),
         (15, ImpactEvent.POD_STOPPED),
         (30, ImpactEvent.WRITES_RESUMED),
         (32, ImpactEvent.WRITES_STILL_STOPPED),
     ]
-    assert "ams-2" in story[2][1]
+    assert "ams-2" in events[2][1]
 
 
 @pytest.mark.parametrize("reason", StopReason)
