@@ -121,7 +121,7 @@ class StopControl(Protocol):
 
 
 @runtime_checkable
-class FirstChangeControl(Protocol):
+class FirstChangeControl(StopControl, Protocol):
     """A :class:`StopControl` that can also stop a step which has started, but has not changed anything yet."""
 
     def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:

@@ -220,7 +220,8 @@ for ip in "$@"; do
     if ! connect "$ip"; then
       cause=$(echo "$error" | tail -n 1 | cut -c -200);
       state="not checked: $cause";
-      [ "$ip" != "$POD_IP" ] && connect "$POD_IP" && state="blocked: $cause";
+      [ "$ip" != "$POD_IP" ] && connect "$POD_IP" &&
+        state="blocked: $cause";
     fi;
     echo "from $POD_IP to $ip port $port: $state";
   done;
