@@ -127,11 +127,23 @@ class Northd:
             self._idle = self._machines.world.network.changes
             return
         leaders = self._leaders()
-        holder = self.active()
-        if leaders is not None and holder is not None and _is_listed(leaders[0][0], holder):
+        if leaders is not None and self._can_copy_rows(leaders):
             (_, nb), (_, sb) = leaders
             for row in self._new_rows(nb):
                 self._send(row, sb)
+
+    def _can_copy_rows(self, leaders: Leaders) -> bool:
+        """Return whether the active instance lists the nb leader.
+
+        :meth:`active` ignores the back-off, so it can select an instance that has not reconnected to sb. The instance
+        that has connected first holds the lock in that case, and also reports that it is active.
+        """
+        (nb, _), _ = leaders
+        holder = self.active()
+        if holder is not None and _is_listed(nb, holder):
+            return True
+        connected = self._connections.find_holder(holder)
+        return connected is not None and self._can_hold_lock(connected, leaders) and _is_listed(nb, connected)
 
     def _new_rows(self, source: Process) -> list[str]:
         """Return the nb rows to send to sb: new rows, and rows whose confirmation has timed out."""
