@@ -51,10 +51,10 @@ While the pods have different lists, ``apply`` and ``plan.sh`` also move ovn-nor
 - Before a pod stops, it goes to an instance that lists both leaders and runs in another pod. The run waits up to 45 s
   for such an instance to reconnect.
 
-To move the lock, they run ``ovn-appctl -t ovn-northd pause`` and ``resume`` in each other pod, in a single exec. Those
-instances move to the end of the lock's queue and remain on standby. ``guide`` shows these commands before a leader
-restarts in a replacement or an addition. The printed commands include them only where a leadership transfer can restart
-the leader.
+To move the lock, they run ``ovn-appctl -t ovn-northd pause`` and ``resume`` in each other pod, in a single exec. That
+includes a Ready pod whose nb server has failed, because its ovn-northd can still hold the lock. Those instances move
+to the end of the lock's queue and remain on standby. ``guide`` shows these commands before a leader restarts in a
+replacement or an addition. The printed commands include them only where a leadership transfer can restart the leader.
 
 A lock transfer is not a step, so saved plans get it too. If it fails, the run continues without it.
 """

@@ -66,9 +66,22 @@ def find_kicked_pods(view: ClusterView) -> list[Pod]:
     out, because each further exec would wait for its timeout.
     """
     members = health.member_hosts(view, Database.NB)
+    return [pod for pod in _find_reachable_pods(view) if pod.address not in members]
+
+
+def find_pods_of_failed_members(view: ClusterView) -> list[Pod]:
+    """Return the Ready pods whose nb server is a member, but is not live.
+
+    Such a server may have a full disk, or may be partitioned from the leader of nb. The pod's ovn-northd still keeps
+    the lock, because that needs only a connection to the leader of sb.
+    """
+    failed = set(health.member_hosts(view, Database.NB)) - health.live_hosts(view, Database.NB)
+    return [pod for pod in _find_reachable_pods(view) if pod.address in failed]
+
+
+def _find_reachable_pods(view: ClusterView) -> list[Pod]:
     unreachable = {report.node for report in view.reports if report.query_failed}
-    pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready)
-    return [pod for pod in pods if pod.address not in members and pod.node not in unreachable]
+    return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node not in unreachable]
 
 
 def has_incomplete_pods(view: ClusterView) -> bool:

@@ -52,7 +52,7 @@ def _try_handover(executor: Executor, view: ClusterView, hosts: Collection[str],
         return Handover.PENDING  # The lock stays where it is, because its holder may still be working.
     if any(northd_lock.ACTIVE_STATUS in text for text in connected.values()):
         return Handover.DONE
-    pods = [*listing, *others, *northd_lock.find_kicked_pods(view)]
+    pods = [*listing, *others, *northd_lock.find_kicked_pods(view), *northd_lock.find_pods_of_failed_members(view)]
     unsuitable = [pod for pod in pods if pod.name not in connected]
     # The active instance goes last, because every instance that gets the lock recomputes sb.
     for pod in sorted(unsuitable, key=lambda pod: _is_active(executor, pod)):
