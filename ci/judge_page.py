@@ -48,6 +48,8 @@ STORED_RUNS = 3
 """The number of runs per procedure whose results are stored individually, so that a test can repeat them."""
 
 README_HEAD = "| Procedure | Nodes | Write stall without faults (s) |"
+STALL_HEAD = "Longest stall in a survived run (s)"
+"""The heading of the last column. The column is added once a stored row has a value for it."""
 
 
 def build_cases(versions: Versions = TODAY) -> list[Case]:
@@ -65,7 +67,7 @@ def build_cases(versions: Versions = TODAY) -> list[Case]:
     return cases
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class ProcedureMeasurement:
     """A procedure with all its single-fault cases (``plans``), the subset that is run (``tried``), and the results."""
 
@@ -73,6 +75,15 @@ class ProcedureMeasurement:
     plans: list[Case]
     tried: list[Case]
     tally: RehearsalTally = field(default_factory=RehearsalTally)
+    longest_stall: RunSummary | None = None
+    """The run with the longest write stall, among those that count as survived."""
+
+    def add(self, summary: RunSummary) -> None:
+        self.tally.add(summary)
+        if summary.has_failed or summary.verdict in (Verdict.VOID, Verdict.LAID):
+            return
+        if self.longest_stall is None or max(summary.stalls) > max(self.longest_stall.stalls):
+            self.longest_stall = summary
 
 
 def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
@@ -86,6 +97,7 @@ def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
     for measurement in procedures:
         sample = f"a sample of {measurement.tally.runs}" if measurement.tally.runs < len(measurement.plans) else ""
         row = build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
+        row["longestSurvivedStall"] = serialize_stall(measurement.longest_stall)
         row["sample"] = {str(case.hits[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]}
         row["defaultFaults"] = list(FAULTS)
         save_row(row)
@@ -100,7 +112,7 @@ def run_cases(procedures: Sequence[ProcedureMeasurement], jobs: int) -> None:
     )
     for measurement in procedures:
         for summary in islice(summaries, len(measurement.tried)):
-            measurement.tally.add(controls.attribute_failure(summary))
+            measurement.add(controls.attribute_failure(summary))
         request, now = measurement.case.wanted, time.monotonic()
         print_progress(
             f"{request.procedure} {request.verb}, {identify_case(measurement.case)['nodes']} nodes",
@@ -198,6 +210,17 @@ def summarize(run: RunSummary) -> dict[str, object]:
     }
 
 
+def serialize_stall(run: RunSummary | None) -> dict[str, object] | None:
+    """Return the stored form of the longest stall of ``run``, with its fault and its replay command."""
+    if run is None:
+        return None
+    return {
+        "seconds": round(max(run.stalls)),
+        "fault": run.case.hits[0].trouble,
+        "replay": replay_command(run.case, ReplayArguments(subject(run.case))),
+    }
+
+
 def repeat_stored_runs(row: Mapping[str, Any]) -> tuple[dict[str, object], dict[str, object]]:
     """Repeat the stored runs of ``row`` on its own releases. Return its new ``undisturbed`` and ``sample`` values."""
     cases = build_cases(parse_versions(row["versions"]))
@@ -228,8 +251,21 @@ def update_readme_table(text: str, data: Mapping[str, Any]) -> str:
     if head is None:
         raise ValueError(f"results table not found (no line begins with {README_HEAD!r})")
     end = next(number for number in range(head, len(lines)) if not lines[number].startswith("|"))
-    rows = [f"{format_table_row(stored)}\n" for stored in data["rows"] if stored["nodes"] == 3]
-    return "".join([*lines[: head + 2], *rows, *lines[end:]])
+    stored_rows = [stored for stored in data["rows"] if stored["nodes"] == 3]
+    titles, rule = (line.rstrip() for line in lines[head : head + 2])
+    if STALL_HEAD not in titles and any("longestSurvivedStall" in stored for stored in stored_rows):
+        titles, rule = f"{titles} {STALL_HEAD} |", f"{rule}---:|"
+    rows = [format_table_row(stored) for stored in stored_rows]
+    if STALL_HEAD in titles:
+        rows = [f"{row} {_format_stall(stored)} |" for row, stored in zip(rows, stored_rows, strict=True)]
+    return "".join([*lines[:head], *(f"{line}\n" for line in (titles, rule, *rows)), *lines[end:]])
+
+
+def _format_stall(stored: Mapping[str, Any]) -> str:
+    if "longestSurvivedStall" not in stored:
+        return "not measured"
+    stall = stored["longestSurvivedStall"]
+    return f"{stall['seconds']} (`{stall['fault']}`)" if stall is not None else "-"
 
 
 def format_table_row(stored: Mapping[str, Any]) -> str:

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import json
 import shlex
+from dataclasses import replace
 
 import pytest
 
 from ci.judge_page import (
     EVIDENCE_PAGE,
+    README_HEAD,
+    STALL_HEAD,
+    ProcedureMeasurement,
     build_row,
     repeat_stored_runs,
     row_key,
+    serialize_stall,
     update_readme_table,
 )
 from harness.cluster.spec import ClusterSpec
@@ -21,6 +26,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.search.single_faults import find_injection_points, single_faults
+from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
@@ -78,3 +84,31 @@ def test_metrics_row_counts_quorum_loss_of_surviving_run() -> None:
 def test_stored_results_cover_both_procedures_on_three_nodes(verb: str) -> None:
     procedures = [row["procedure"] for row in DATA["rows"] if (row["verb"], row["nodes"]) == (verb, 3)]
     assert procedures == ["documented", "guarded"]
+
+
+def test_longest_stall_counts_only_survived_runs() -> None:
+    faults = (PlannedFault.parse(f"1:before:crash@{OLD_NODE}"),)
+    case = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=1), faults)
+    run, measurement = single_run.run(case), ProcedureMeasurement(case, [], [])
+    for verdict in (Verdict.VOID, Verdict.LAID, Verdict.STUCK, Verdict.UNSAFE):
+        measurement.add(replace(run, verdict=verdict, reasons=("a cause", "a problem"), stalls=(900.0, 900.0)))
+    assert serialize_stall(measurement.longest_stall) is None
+    for stalls in ((5.0, 6.0), (7.0, 41.2), (20.0, 3.0)):
+        measurement.add(replace(run, verdict=Verdict.DONE, stalls=stalls))
+    stored = serialize_stall(measurement.longest_stall)
+    assert (stored["seconds"], stored["fault"], measurement.tally.runs) == (41, "crash", 7)
+    assert f"--at {faults[0]}" in stored["replay"]
+
+
+def test_table_gets_stall_column_only_from_rows_that_record_it() -> None:
+    page = f"{README_HEAD} Survived |\n|---|---|---:|---:|\n\nText\n"
+    old = {key: value for key, value in DATA["rows"][0].items() if key != "longestSurvivedStall"}
+    assert STALL_HEAD not in update_readme_table(page, {"rows": [old]})
+
+    stalls = ({"seconds": 41, "fault": "crash"}, None)
+    data = {"rows": [old, *({**old, "longestSurvivedStall": stall} for stall in stalls)]}
+    updated = update_readme_table(page, data)
+    last_cells = [line.split("|")[-2].strip() for line in updated.splitlines() if line.startswith("|")]
+    assert last_cells == [STALL_HEAD, "---:", "not measured", "41 (`crash`)", "-"]
+    assert updated.splitlines()[1].count("|") == updated.splitlines()[0].count("|")
+    assert update_readme_table(updated, data) == updated
