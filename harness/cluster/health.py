@@ -240,7 +240,22 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
     if {s.sid4 for s in status.servers} != {s.sid4 for s in leader.servers}:
         text = "has not received the leader's configuration yet"
         return [_describe_server(database, entry, text, "outdated configuration")]
+    if _is_unacknowledged(entry, status, leader) and not is_lagging(entry, leader):
+        text = "receives no new entries, because it has not acknowledged the previous ones"
+        return [_describe_server(database, entry, text, "lagging")]
     return lag_problems(database, entry, leader)
+
+
+def _is_unacknowledged(entry: ServerEntry, follower: MemberStatus, leader: MemberStatus) -> bool:
+    """Check whether the leader withholds new entries until ``follower`` acknowledges those that it has received.
+
+    The leader sends a new entry only to the followers whose next index is that entry's (ovsdb/raft.c). Any other
+    follower is catching up, which normally takes a few round trips. If its disk is full at that time, it never replies,
+    even after space is freed. Its lag stays below :data:`MAX_LAG` for as long as the clients write little.
+    """
+    if entry.is_self or entry.next_index is None:
+        return False
+    return entry.next_index < leader.log_end and entry.next_index < follower.log_end
 
 
 def _describe_server(database: Database, entry: ServerEntry, text: str, symptom: str) -> str:

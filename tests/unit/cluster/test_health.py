@@ -300,3 +300,17 @@ def test_removal_is_unconfirmed_if_unresponsive_member_has_short_id_of_live_memb
     assert health.removed_everywhere(cluster.view(), Database.NB, cluster.address(D)) is None
     problem = health.removed_everywhere(cluster.kill(C).view(), Database.NB, cluster.address(D))
     assert problem == unresponsive(cluster.view(), cluster.address(C))
+
+
+@pytest.mark.parametrize(
+    ("behind", "unacknowledged", "is_healthy"),
+    [(3, 1, False), (3, 3, False), (3, 0, True), (0, 2, True)],
+    ids=["first entry received", "all entries received", "entries in transit", "follower queried after leader"],
+)
+def test_follower_with_small_lag_is_unhealthy_only_if_leader_awaits_its_acknowledgment(
+    behind: int, unacknowledged: int, is_healthy: bool
+) -> None:
+    cluster = healthy(3).lagging(Database.NB, B, behind)
+    cluster.tell(Database.NB, B, log_end=cluster.raft[Database.NB].log_end - behind + unacknowledged)
+    problems = health.all_problems(cluster.view())
+    assert [mentions(problem, cluster.address(B)) for problem in problems] == ([] if is_healthy else [True])
