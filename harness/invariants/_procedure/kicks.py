@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.cluster import ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
-from harness.cluster.health import majority
+from harness.cluster.health import is_foreign, majority
 from harness.cluster.nb_leader import is_membership_settled
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
@@ -54,6 +54,8 @@ class KickPrecondition(Invariant):
         if departing and host != departing and not kicks_stale_member(act):
             problems.append(f"the member to remove is {departing}")
         leaders = [pair for pair in view.leaders(database) if pair[1].cluster_id not in self.context.strangers]
+        # The leader of a second cluster has no part in this cluster's membership change. S15 reports that cluster.
+        leaders = [pair for pair in leaders if not is_foreign(view, database, pair[1])]
         if self.context.has_unnoticed_fault:
             pass  # The fault may have changed the leader after the procedure checked it.
         elif len(leaders) != 1:

@@ -522,3 +522,12 @@ def test_end_state_check_is_repeatable_and_does_not_store_violations() -> None:
     broken = build_end_state(healthy(3).leaderless(Database.NB))
     assert monitor.at_end(broken, (Grade.ORDER,)) == monitor.at_end(broken, (Grade.ORDER,)) != []
     assert monitor.violations == []
+
+
+@pytest.mark.parametrize("has_own_leader", [True, False])
+def test_kick_precondition_ignores_leader_of_second_cluster(has_own_leader: bool) -> None:
+    cluster = healthy(5) if has_own_leader else healthy(5).leaderless(Database.NB)
+    own_entries = tuple(entry for entry in cluster.report(Database.NB, SECOND).status.servers if entry.is_self)
+    cluster.tell(Database.NB, SECOND, role="leader", leader="self", cluster_id="0" * 36, servers=own_entries)
+    violated = {violation.invariant for violation in RunBuilder().kick(cluster).monitor.violations}
+    assert ("P3" not in violated) is has_own_leader
