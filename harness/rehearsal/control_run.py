@@ -7,6 +7,13 @@ one of these conditions:
 
 * The faulty node was a leader or another member. In an idle cluster, the same fault on a node with the same role
   violates every invariant that the run violated.
+* The faulty node was a follower in one of two states that a departing member causes. In an idle cluster, the same fault
+  does the same damage if that node is the leader, which any election can make it. The two states are:
+
+  - The departing member is the leader, and the follower has restarted with the final NODE_IPS, which omits it. A
+    procedure must restart the members, and cannot choose the successor of a restarted leader.
+  - The departing member has just been stopped, and its kick is not committed yet. The idle cluster has the final size.
+
 * The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
 * The fault wiped or reverted a disk during a recovery, and does the same damage after the recovery has finished.
 * The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
@@ -45,7 +52,7 @@ from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, Resum
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
-from harness.rehearsal.faults.context import OUT, FaultContext
+from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.old_files import faulty_nodes
@@ -58,6 +65,11 @@ CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (Non
 """The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
 """The change in member count for each operation."""
+MAX_SECONDS_AWAITING_KICK = 60.0
+"""The time that a procedure may need from the stop of the departing member to its last kick, including an election.
+
+Any further delay is an avoidable risk, because the stopped member still counts towards the quorum size.
+"""
 INDEPENDENT_INTERFERENCE = (catalogue.OperatorFault.KICKS, *INSTANT_INTERFERENCE)
 """Actions of automation and other operators that can occur whether or not a procedure is running."""
 
@@ -137,13 +149,18 @@ class Controls:
         # files do not belong to the current cluster. The fault is then equivalent to wiping the disk.
         is_useless = planned.node in (case.new_node, "newcomer") or loses_data_in_recovery
         equivalent = "wipe" if planned.trouble == "stale-disk" and is_useless else planned.trouble
+        description = planned.trouble
+        if equivalent != planned.trouble:
+            description += f" (equivalent to {equivalent} here)"
         if self._fails_without_procedure(summary, context, _idle_spec(case, context), equivalent):
-            description = (
-                planned.trouble
-                if equivalent == planned.trouble
-                else f"{planned.trouble} (equivalent to {equivalent} here)"
-            )
             return f"{description} causes the same failure in an idle {size}-member cluster"
+        for as_leader, state in _list_leader_comparisons(case, context):
+            spec = _idle_spec(case, as_leader)
+            if self._fails_without_procedure(summary, as_leader, spec, equivalent):
+                return (
+                    f"{description} on a follower {state} causes the same failure as on the leader of an idle "
+                    f"{spec.members}-member cluster"
+                )
         # A cluster that was unhealthy from the start tolerates fewer failures, so also try the fault on that cluster.
         # Do not do this for a recovery. Its initial cluster has no quorum and always fails, which would exempt every
         # failure.
@@ -227,6 +244,23 @@ class Controls:
             if (summary.has_failed or summary.ends_without_quorum) and summary.moments:
                 failed.append((summary.moments[0], summary))
                 yield failed[-1]
+
+
+def _list_leader_comparisons(case: Case, context: FaultContext) -> Iterator[tuple[FaultContext, str]]:
+    """Yield the contexts of the faults on a leader that are comparable to this fault on a follower.
+
+    Each comes with a description of the state that justifies it. In any other state, the roles must match. Otherwise,
+    a procedure could make every follower as vulnerable as a leader and still pass.
+    """
+    if context.role != MEMBER:
+        return
+    as_leader = replace(context, role=LEADER)
+    if context.misses_departing_leader:
+        # The start script queries only the pod's NODE_IPS, so it finds no leader, just as on a failed leader.
+        yield as_leader, "while the old member is the leader"
+    if context.seconds_awaiting_kick is not None and context.seconds_awaiting_kick <= MAX_SECONDS_AWAITING_KICK:
+        final_size = case.spec.members + MEMBER_COUNT_CHANGES.get(case.wanted.verb, 0)
+        yield replace(as_leader, running_members=final_size), "between the old member's stop and its kick"
 
 
 def _is_after_membership_change(summary: RunSummary) -> bool:

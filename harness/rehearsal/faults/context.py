@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from harness.cluster import DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.nb_leader import node_ips_of
+from harness.invariants.outages import OutageLog
 from harness.rehearsal.faults.catalogue import first_in_node_ips
 
 LEADER, MEMBER, OUT = "leader", "member", "out"
@@ -21,6 +22,9 @@ class FaultContext:
         is_first_in_node_ips: Whether the node is first in the NODE_IPS of the Deployment or of its own pod.
         is_after_last_step: Whether the last step had completed.
         tolerance: The number of server failures that the weaker database could tolerate, or None if it is unknown.
+        misses_departing_leader: Whether the departing member is a leader that the node's pod no longer lists.
+        seconds_awaiting_kick: The time for which the departing member has been down without being kicked. It is 0 while
+            Kubernetes is stopping its pod. It is None if the member is running or kicked, or another one is down too.
     """
 
     running_members: int
@@ -28,6 +32,8 @@ class FaultContext:
     is_first_in_node_ips: bool = False
     is_after_last_step: bool = False
     tolerance: int | None = None
+    misses_departing_leader: bool = False
+    seconds_awaiting_kick: float | None = None
 
 
 def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = False) -> FaultContext:
@@ -47,3 +53,38 @@ def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = Fa
     pod = view.central_pod(node) if node else None
     first = first_in_node_ips(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
     return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step)
+
+
+def add_departure(
+    context: FaultContext, view: ClusterView, node: str, *, departing: str, outages: OutageLog
+) -> FaultContext:
+    """Return ``context`` with the state of the member at the address ``departing``, which is "" if none departs."""
+    if not departing or not node:
+        return context
+    pod = view.central_pod(node)
+    is_unlisted = pod is not None and departing not in node_ips_of(pod)
+    is_leader = any(name == view.name_at(departing) for db in DATABASES for name, _ in view.leaders(db))
+    context = replace(context, misses_departing_leader=is_leader and is_unlisted)
+    if not _is_awaiting_kick(view, departing):
+        return context
+    stop_times = [outage.stopped_at for outage in outages.current.values() if outage.host == departing]
+    return replace(context, seconds_awaiting_kick=view.at - min(stop_times, default=view.at))
+
+
+def _is_awaiting_kick(view: ClusterView, departing: str) -> bool:
+    """Return whether ``departing`` is the only configured member that is down or about to stop."""
+    replaced = _find_hosts_in_rollout(view)
+    unavailable: set[str] = set()
+    for database in DATABASES:
+        running = health.running_hosts(view, database) - replaced
+        members = health.member_hosts(view, database)
+        unavailable.update(host for host in members if host not in running or health.is_terminating(view, host))
+    return unavailable == {departing}
+
+
+def _find_hosts_in_rollout(view: ClusterView) -> set[str]:
+    """Return the hosts whose pods a running rollout is about to delete, because their NODE_IPS is outdated."""
+    central = view.workload(CENTRAL)
+    if central is None or central.paused:
+        return set()
+    return {pod.address for pod in view.pods_of(CENTRAL) if pod.address and node_ips_of(pod) != view.node_ips}

@@ -30,7 +30,7 @@ from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue, partial_heal, second_operator
 from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
-from harness.rehearsal.faults.context import FaultContext, fault_context
+from harness.rehearsal.faults.context import FaultContext, add_departure, fault_context
 from harness.rehearsal.faults.second_operator import SecondOperator
 from harness.rehearsal.faults.tolerance import ToleranceWatch
 from harness.rehearsal.step_contracts import StepContracts
@@ -448,7 +448,9 @@ class FaultInjector(ExecutorWrapper):
             self._timeline.log_event(self._lab.now(), f"{fault.name} waits until a node has the role {planned.node}")
             self._awaiting_role.append(planned)
             return
-        context = fault_context(self._lab.view(), node, is_after_last_step=self._last_step_done)
+        view = self._lab.view()
+        context = fault_context(view, node, is_after_last_step=self._last_step_done)
+        context = add_departure(context, view, node, departing=self._context.leaves, outages=self._context.outages)
         injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
         self._injected.append(injected)
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)

@@ -13,6 +13,9 @@ from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import Versions
 from harness.errors import ExitCode
+from harness.procedures.request import PlanRequest
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case, PlannedFault
 from harness.runner.explain import known_issues
 from harness.runner.explain.known_issues import (
     CHECKER_DELETED_DATABASE,
@@ -69,9 +72,10 @@ def test_failed_scenario_names_only_matching_issue(kind, node, downtime, expecte
 
 @pytest.mark.slow
 def test_rehearsal_names_limit_for_disk_lost_before_kick():
-    releases = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.36")
-    result = ovnswap("rehearse", "remove", C, *releases, "--at", f"11:tolerance=0:wipe@{B}")
-    assert (result.exit_code, list_named_issues(result.output)) == (ExitCode.FAILED, [DISK_LOST_BEFORE_KICK])
+    spec = ClusterSpec(versions=Versions((1, 36), "v1.16.2", "3.5.4"))
+    fault = PlannedFault.parse(f"11:tolerance=0:wipe@{B}")
+    run = single_run.run(Case(PlanRequest("guarded", "remove", C), spec, (fault,)))
+    assert list_named_issues("\n".join(run.explanation.lines())) == [DISK_LOST_BEFORE_KICK]
 
 
 @pytest.mark.parametrize(
