@@ -11,7 +11,7 @@ trap 'exit 130' INT # pytest handles Ctrl-C and exits normally, so the next stag
 
 REPORTS=.make/reports
 COMPILED=.make/compiled
-NIGHTLY_PARTS=(lint compiled gate first-round workflow sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
+NIGHTLY_PARTS=(lint compiled gate first-round rehearsals workflow sim ovsdb coverage other-ovs libraries api-servers install one-file lowest kind kind-cli kind-conformance)
 # The tests with these markers run in their own parts of `make nightly`.
 OWN_PARTS="needs_compiled or needs_full_budget or needs_kind or needs_libraries or needs_old_api_servers or needs_other_ovs"
 VENV=.venv
@@ -200,6 +200,26 @@ nightly_first_round() {
       --kubernetes 1.34 --at-least first-round --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
       --report "$REPORTS/first-round-$verb"
   done
+}
+
+# REHEARSAL_FAULTS selects fault types, for a quick test of this part. By default, the rehearsals inject all of them.
+nightly_rehearsals() {
+  local node=kube-ovn-control-plane
+  rehearse_and_check replace ${node}2 --with ${node}4
+  rehearse_and_check remove ${node}2
+  rehearse_and_check add ${node}4
+}
+
+rehearse_and_check() { # rehearse_and_check VERB ARGUMENT...
+  local report=$REPORTS/rehearsal-$1 selection=() coverage=(--at-least all)
+  if [ -n "${REHEARSAL_FAULTS:-}" ]; then
+    selection=(--faults "$REHEARSAL_FAULTS")
+    coverage=() # --at-least rejects a receipt that lacks a fault type.
+  fi
+  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --backend sim --at-least all --report "$report" \
+    ${selection[@]+"${selection[@]}"} || return 0
+  stage "receipt of $1" .venv/bin/ovnswap check "$@" --backend sim --require-rehearsal "$report/receipt.json" \
+    ${coverage[@]+"${coverage[@]}"}
 }
 
 # The gate uses every core and has a timeout, so these tests run one at a time.

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, compiled, gate, first-round, workflow, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file, lowest]
+        part: [lint, compiled, gate, first-round, rehearsals, workflow, sim, ovsdb, coverage, other-ovs, libraries, api-servers, install, one-file, lowest]
     runs-on: ubuntu-24.04
     # The tests need Debian's OVS and etcd packages, and privileges for network namespaces and the sandbox.
     container: {image: "debian:12", options: --privileged --init}

@@ -176,6 +176,28 @@ def test_nightly_requires_first_round_of_each_change(checkout: Path, failing: st
 
 
 @pytest.mark.parametrize(
+    ("failing", "expected", "checked"),
+    [
+        ("none", 0, ["replace", "remove", "add"]),
+        ("rehearse-remove", 1, ["replace", "add"]),
+        ("check-remove", 1, ["replace", "remove", "add"]),
+    ],
+)
+def test_nightly_requires_complete_rehearsal_and_accepted_receipt_of_each_change(
+    checkout: Path, failing: str, expected: int, checked: list[str]
+) -> None:
+    (checkout / ".venv" / "bin" / "ovnswap").write_text(
+        f'#!/bin/bash\necho "$*" >>log\n[ "$1-$2" != {failing} ]\n', encoding="utf-8"
+    )
+    assert run(checkout, "ci/check.sh nightly rehearsals")[0] == expected
+    assert all("--at-least all" in line and "--faults" not in line for line in log(checkout))
+    checks = [line for line in log(checkout) if line.startswith("check ")]
+    assert [line.split()[1] for line in checks] == checked
+    for verb, line in zip(checked, checks, strict=True):
+        assert f"--require-rehearsal .make/reports/rehearsal-{verb}/receipt.json" in line
+
+
+@pytest.mark.parametrize(
     "variable", ["OVN_REQUIRE=sim,ovsdb", "OVN_SAMPLE=all", "OVN_BROWSER=1", "OVN_KUBERNETES=1", "OVN_KIND=ready"]
 )
 def test_environment_variables_of_earlier_releases_add_slow_tests_to_make_test(checkout: Path, variable: str) -> None:
