@@ -204,10 +204,13 @@ nightly_first_round() {
 
 # REHEARSAL_FAULTS selects fault types, for a quick test of this part. By default, the rehearsals inject all of them.
 nightly_rehearsals() {
-  local node=kube-ovn-control-plane
-  rehearse_and_check replace ${node}2 --with ${node}4
-  rehearse_and_check remove ${node}2
-  rehearse_and_check add ${node}4
+  local node=kube-ovn-control-plane lab
+  # By default, the lab of `check` has older releases than that of `rehearse`.
+  lab=$(python -c 'from harness.cluster.spec import TODAY as t; print("--kube-ovn", t.kube_ovn, "--kubernetes %d.%d" % t.kubernetes)') || exit
+  read -ra lab <<<"--backend sim $lab"
+  rehearse_and_check replace ${node}2 --with ${node}4 "${lab[@]}"
+  rehearse_and_check remove ${node}2 "${lab[@]}"
+  rehearse_and_check add ${node}4 "${lab[@]}"
 }
 
 rehearse_and_check() { # rehearse_and_check VERB ARGUMENT...
@@ -216,9 +219,9 @@ rehearse_and_check() { # rehearse_and_check VERB ARGUMENT...
     selection=(--faults "$REHEARSAL_FAULTS")
     coverage=() # --at-least rejects a receipt that lacks a fault type.
   fi
-  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --backend sim --at-least all --report "$report" \
+  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --at-least all --report "$report" \
     ${selection[@]+"${selection[@]}"} || return 0
-  stage "receipt of $1" .venv/bin/ovnswap check "$@" --backend sim --require-rehearsal "$report/receipt.json" \
+  stage "receipt of $1" .venv/bin/ovnswap check "$@" --require-rehearsal "$report/receipt.json" \
     ${coverage[@]+"${coverage[@]}"}
 }
 

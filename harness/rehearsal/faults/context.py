@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster.addresses import host_of
 from harness.cluster.nb_leader import node_ips_of
 from harness.invariants.outages import OutageLog
 from harness.rehearsal.faults.catalogue import first_in_node_ips
@@ -67,7 +68,9 @@ def add_departure(
     context = replace(context, misses_departing_leader=is_leader and is_unlisted)
     if not _is_awaiting_kick(view, departing):
         return context
-    stop_times = [outage.stopped_at for outage in outages.current.values() if outage.host == departing]
+    if any(departing in health.running_hosts(view, database) for database in DATABASES):
+        return replace(context, seconds_awaiting_kick=0.0)
+    stop_times = [outage.stopped_at for outage in outages.latest.values() if outage.host == departing]
     return replace(context, seconds_awaiting_kick=view.at - min(stop_times, default=view.at))
 
 
@@ -77,7 +80,9 @@ def _is_awaiting_kick(view: ClusterView, departing: str) -> bool:
     unavailable: set[str] = set()
     for database in DATABASES:
         running = health.running_hosts(view, database) - replaced
-        members = health.member_hosts(view, database)
+        # The leader stops listing a kicked member before the removal is committed, so also read the followers' lists.
+        statuses = (status for _, status in view.statuses(database) if status.is_member)
+        members = {host_of(entry.address) for status in statuses for entry in status.servers}
         unavailable.update(host for host in members if host not in running or health.is_terminating(view, host))
     return unavailable == {departing}
 

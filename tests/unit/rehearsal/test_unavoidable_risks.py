@@ -78,9 +78,10 @@ def test_context_awaits_kick_if_running_rollout_has_only_old_pod_left(
         (REMOVE, f"roll pod 2:before:wipe@{FIRST}", "3-member"),
         (REMOVE, f"roll pod 3:during:wipe@{THIRD}", "2-member"),
         (REMOVE, f"from nb:before:wipe@{THIRD}", "2-member"),
+        (REMOVE, f"from sb:during:wipe@{THIRD}", "2-member"),
         (REPLACE, f"from sb:before:wipe@{FIRST}", "3-member"),
     ],
-    ids=["old member leads", "old pod is about to stop", "before kick", "between kicks"],
+    ids=["old member leads", "old pod is about to stop", "before kick", "kick not committed", "between kicks"],
 )
 def test_wipe_is_exempt_only_in_state_that_change_cannot_avoid(case: Case, fault: str, control: str) -> None:
     run = rehearse(case, fault)
