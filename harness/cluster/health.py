@@ -240,7 +240,14 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
     if {s.sid4 for s in status.servers} != {s.sid4 for s in leader.servers}:
         text = "has not received the leader's configuration yet"
         return [_describe_server(database, entry, text, "outdated configuration")]
-    if _is_unacknowledged(entry, status, leader) and not is_lagging(entry, leader):
+    return _find_log_problems(database, entry, follower=status, leader=leader)
+
+
+def _find_log_problems(
+    database: Database, entry: ServerEntry, *, follower: MemberStatus, leader: MemberStatus
+) -> list[str]:
+    """Report a problem if the server is lagging, or if the leader has stopped sending it new entries."""
+    if _is_unacknowledged(entry, follower, leader) and not is_lagging(entry, leader):
         text = "receives no new entries, because it has not acknowledged the previous ones"
         return [_describe_server(database, entry, text, "lagging")]
     return lag_problems(database, entry, leader)
