@@ -36,6 +36,19 @@ groups:
           summary: The OVN databases have a split brain or inconsistent data ({{ $labels.id }}).
           description: Run `ovnswap status` for the cause and the fix. Do not restart pods or delete any database files.
 
+      - alert: OvnClientCannotConnect
+        expr: |
+          max by (cluster) (
+            ovnswap_findings{verdict="refused", id="client-cannot-connect"}
+              unless on (cluster, job, instance) instance:ovnswap_collection_timestamp_seconds:superseded
+          ) > 0
+        for: 5m # During a node replacement, a client's old pod can briefly lack the leader.
+        labels:
+          severity: critical
+        annotations:
+          summary: A Kube-OVN client cannot reach the OVN databases, so new pods may get no network.
+          description: Its OVN_DB_IPS lacks a leader or lists no member. Run `ovnswap status` for the fix.
+
       # This rule has no `id` label, because its timer must keep running while one finding turns into another.
       - alert: OvnDatabaseBlockingFinding
         expr: |

@@ -20,6 +20,7 @@ _VERBS_WITH_OPERAND = ("remove", "add", "repair", "readdress", "restore", "repla
 _FLAGS = ("--accept-stall", "--mend", "--reconcile", "--from-kubernetes", "--back", "--rollback", "--defer-ovs-restart")
 _OPTIONS_WITH_VALUE = (
     "--gone",
+    "--accept-finding",
     "--copy",
     "--with",
     "--database",

@@ -472,6 +472,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "partly-told": lambda: (only(healthy(3).view(), NB), {}),
     "not-understood": with_trailing_command,
     "storage-not-asked": lambda: (without_storage_status(healthy(3)), {}),
+    "client-cannot-connect": lambda: situation(healthy(3).set_env("kube-ovn-controller", "OVN_DB_IPS", THREE[11:])),
     "DRIFT": lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3")),
     "unread-file": lambda: unreadable(FileState.UNREAD),
     "FILES": lambda: with_leftover_files(("ovnnb_db.hdr",)),
@@ -589,6 +590,10 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "partly-told": (lambda: (errors(healthy(3).view(), NB, "unknown cluster"), {}), "standalone-database"),
     "not-understood": (lambda: with_trailing_command("nb"), "changed-since"),
     "storage-not-asked": (lambda: (without_storage_status(with_healthy_storage(healthy(3))), {}), ""),
+    "client-cannot-connect": (
+        lambda: situation(healthy(3).set_env("kube-ovn-controller", "OVN_DB_IPS", THREE[:21])),
+        "DRIFT",
+    ),
     "DRIFT": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
     "unread-file": (lambda: unreadable(FileState.DEFERRED), ""),
     "FILES": (lambda: with_leftover_files(("ovnnb_local_config.db",)), ""),

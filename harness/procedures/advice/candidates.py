@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Node, health, placement
 from harness.cluster.database_copy import candidate_nodes
+from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError
@@ -52,6 +53,7 @@ class CandidatePlans:
     """
 
     def __init__(self, view: ClusterView, read_files: FileInspector) -> None:
+        self._original_view = view
         free = find_spare_nodes(view)
         self._spare = free[0].name if len(free) == 1 else SPARE.name
         member_labels = next((node.labels for node in view.labelled()), {})
@@ -59,6 +61,11 @@ class CandidatePlans:
         self.view = view if len(free) == 1 else replace(view, nodes=(*view.nodes, new))
         self.read_files: FileInspector = lambda name: read_files(name) if name != SPARE.name else None
         self._plans: dict[PlanRequest, Plan | OvnswapError] = {}
+
+    def with_accepted(self, accepted: tuple[Acceptance, ...]) -> CandidatePlans:
+        """Return the plans that could be built if the operator also passed ``accepted``."""
+        view = self._original_view
+        return CandidatePlans(replace(view, accepted=(*view.accepted, *accepted)), self.read_files)
 
     def build(self, request: PlanRequest) -> Plan | OvnswapError:
         """Return the plan for ``request``, or the error that prevented planning it."""
@@ -93,7 +100,7 @@ class CandidatePlans:
         running = {node.address for node in up}
         for host in hosts:
             if host not in running and (host in gone or view.node_at(host) is not None):
-                yield from self._list_removal_candidates(view.name_at(host))
+                yield from self.list_removal_candidates(view.name_at(host))
         yield from self._list_recovery_candidates(gone)
 
     def _list_rejoin_candidates(
@@ -110,7 +117,7 @@ class CandidatePlans:
             # Unlike a plain resume, this plan checks the member before each restart.
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, node.name)
 
-    def _list_removal_candidates(self, name: str) -> Iterator[PlanRequest]:
+    def list_removal_candidates(self, name: str) -> Iterator[PlanRequest]:
         """Yield the requests that replace or remove the member ``name``, whose node is down or deleted."""
         for stall, reconcile in OPTION_VARIANTS:
             yield PlanRequest(

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from harness.cluster import DATABASES, health
+from harness.cluster import DATABASES, Database, health
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.procedures.advice import remaining_change
+from harness.procedures.advice import plan_advice, remaining_change
 from harness.procedures.advice.candidates import (
     OPTION_VARIANTS,
     CandidatePlans,
     find_affected_nodes,
 )
-from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy, UnreadCopies
 from harness.procedures.advice.returning_members import ask_for_files, find_doubtful_hosts
 from harness.procedures.diagnosis import node_lists
+from harness.procedures.diagnosis.unread_copies import give_up_copy
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.util.quoting import word
@@ -56,6 +57,38 @@ class DirectFixes:
             if isinstance(plan, Plan) and plan.refusals and plan.refusals[0].id == "AWAY":
                 return Remedy(advice.before + plan.refusals[0].todo + advice.after, check.commands)
         return Remedy.from_check(check)
+
+    def advise_on_unread_copies(self, copies: UnreadCopies) -> Remedy | None:
+        """Return the advice to start the nodes, or else to give up their copies and replace them.
+
+        Return None if no such plan is allowed. The finding's own advice is then a recovery, which stops all writes.
+        """
+        accepted = tuple(map(give_up_copy, copies.nodes))
+        plans = self._plans.with_accepted(accepted)
+        for request in plans.list_removal_candidates(copies.nodes[0]):
+            if isinstance(plan := plans.build(request), Plan) and not plan.refusals:
+                replacement = plan_advice.recommend_plan(self._view, request, plan).text
+                options = " ".join(acceptance.option for acceptance in accepted)
+                condition = "if it is permanently lost" if len(accepted) == 1 else "if all of them are permanently lost"
+                return Remedy(f"{copies.start} again; {condition}, give up the unread data and {replacement} {options}")
+        return None
+
+    def correct_client(self, check: Check) -> Remedy | None:
+        """Return the fix for a client that cannot connect, or None if the finding's own advice is the only one."""
+        # The reconciliation also protects a former member that only the clients still list.
+        if remedy := self.reconcile_configuration(replace(check, hosts=())):
+            return remedy
+        leader = self._view.leader(Database.SB)
+        has_manual_rollout = any(workload.strategy == "OnDelete" for workload in self._view.workloads)
+        if leader is None or check.commands or not has_manual_rollout:
+            return None
+        # If the node is already a member, this plan only updates the clients.
+        request = PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, leader[0])
+        if not self._plans.is_allowed(request):
+            return None
+        return Remedy(
+            f"restart the outdated pods, without changing the members: ovnswap plan {request.quoted_arguments}"
+        )
 
     def finish_paused_change(self) -> Remedy | None:
         """Return the fix for a rollout that an ovnswap run paused without leaving a run record, or None."""

@@ -50,6 +50,14 @@ class CopyRecovery:
 
 
 @dataclass(frozen=True)
+class UnreadCopies:
+    """A tag for advice about ``nodes`` that are down and may have the only copy. ``start`` says to start them."""
+
+    nodes: tuple[str, ...]
+    start: str
+
+
+@dataclass(frozen=True)
 class Remedy:
     """A suggested fix and its commands. ``text`` is empty if no fix was found.
 

@@ -32,12 +32,13 @@ from harness.procedures.advice.candidates import (
     find_affected_nodes,
 )
 from harness.procedures.advice.direct_fixes import DirectFixes
-from harness.procedures.advice.remedy import FileComparison, Remedy
+from harness.procedures.advice.remedy import FileComparison, Remedy, UnreadCopies
 from harness.procedures.advice_tags import (
     Advice,
     UnresponsivePod,
 )
 from harness.procedures.diagnosis.conditions import stale_input
+from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.util.tagged_text import find_tag
@@ -57,6 +58,10 @@ class RemedySearch:
             return Remedy(self._fixes.add_needed_options(comparison).format(), check.commands)
         if check.id == "LAST-COPY":
             return self._fixes.advise_on_last_copy(check)
+        if (copies := find_tag(check.todo, UnreadCopies)) is not None:
+            return self._fixes.advise_on_unread_copies(copies) or Remedy.from_check(check)
+        if check.id == CLIENT_CANNOT_CONNECT:
+            return self._fixes.correct_client(check) or Remedy.from_check(check)
         # The advice for an unresponsive server ends with a fix, which an allowed plan replaces.
         pod = find_tag(check.todo, UnresponsivePod)
         if pod is not None and (plan_remedy := self._search_plans(replace(check, todo=""))).text:

@@ -25,7 +25,7 @@ _CONSEQUENCES = frozenset(
         *("LAST-COPY", "second-cluster", "majority-away", "majority-lost", "no-answer", "leader-alone", "LEADER"),
         *("one-database-only", "pending-addition", "kicked-server", "nb-leader-not-listed", "not-in-node-ips"),
         *("ALIVE", "HALFWAY", "DRIFT", "PODS", "ROLLOUT", "label", "no-pod", "no-northd", "leader-label"),
-        "leader-not-asked",
+        *("leader-not-asked", "client-cannot-connect"),
     )
 )
 """The findings that an old NODE_IPS can cause. With any other blocking finding, restarting the pods may be unsafe."""

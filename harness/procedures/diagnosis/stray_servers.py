@@ -21,10 +21,10 @@ from harness.cluster import (
     firewall,
     health,
 )
-from harness.cluster.addresses import host_of
+from harness.cluster.addresses import host_of, split_list
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice_tags import Advice
-from harness.procedures.diagnosis import advice_commands
+from harness.procedures.diagnosis import advice_commands, unread_copies
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact
 from harness.util.quoting import word
@@ -249,21 +249,28 @@ def _has_failed_to_join(view: ClusterView, node: Node, pod: Pod) -> bool:
 def suspect_databases(view: ClusterView, files: Files) -> tuple[Database, ...]:
     """Return the databases whose responding servers may form a new cluster that was bootstrapped on an empty disk.
 
-    A database is returned if at least as many ovn-central nodes are outside the responding cluster as inside it. Only
-    the database files can confirm the suspicion. A node is not counted if its entry in ``files`` was read, because it
-    then either has no data or is checked by the LAST-COPY condition.
+    One possible holder that is down is enough, because no command can read its files. ``apply`` reads the files of a
+    running node before it changes the cluster. Running nodes therefore count only if they are at least as many as the
+    members, so that an ordinary kicked server gets its own finding.
     """
     suspect = []
     for database in DATABASES:
         inside = set(health.member_hosts(view, database))
-        if inside and len(find_possible_holders(view, database, files)) >= len(inside):
+        holders = find_possible_holders(view, database, files) if inside else []
+        has_unreadable_holder = any(not node.ready for node in holders)
+        if has_unreadable_holder or (holders and len(holders) >= len(inside)):
             suspect.append(database)
     return tuple(suspect)
 
 
 def find_possible_holders(view: ClusterView, database: Database, files: Files) -> list[Node]:
-    """Return the nodes outside the responding cluster whose files are unknown, so that they may have the data."""
-    return [node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name))]
+    """Return the nodes outside the responding cluster that may have the only copy of the data.
+
+    A node is omitted if its entry in ``files`` was read, because it then either has no data or is checked by the
+    LAST-COPY condition.
+    """
+    unread = (node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name)))
+    return [node for node in unread if node.ready or not unread_copies.is_ruled_out(view, database, node)]
 
 
 def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
@@ -293,16 +300,20 @@ def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
     left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
     moved = [node for node in _unready_non_members(view) if node.address not in view.node_ips][: len(left)]
     missing = (*non_member_nodes(view), *partial_members, *moved)
-    return (*missing, *(node for node in _find_down_majority(view) if node not in missing))
+    down = _find_down_non_members(view)
+    deleted = [Node(host, host, ready=False) for host in left[len(moved) :] if _is_listed_by_client(view, host)]
+    return (*missing, *(node for node in down if node not in missing), *deleted)
 
 
-def _find_down_majority(view: ClusterView) -> list[Node]:
-    """Return the nodes in NODE_IPS that are down and are not members, if they outnumber the members.
-
-    An incomplete change leaves one such node. If there are more, the first node has probably lost its disk and
-    bootstrapped a new cluster while they were down.
-    """
+def _find_down_non_members(view: ClusterView) -> list[Node]:
+    """Return the nodes in NODE_IPS that are down and are not members of either database."""
     members = health.all_member_hosts(view)
     listed = (node for node in view.nodes if node.address in view.node_ips)
-    down = [node for node in listed if not node.ready and node.address not in members]
-    return down if members and len(down) > len(members) else []
+    return [node for node in listed if not node.ready and node.address not in members] if members else []
+
+
+def _is_listed_by_client(view: ClusterView, host: str) -> bool:
+    """Check whether a client is known to list ``host``, which shows that it is not only a typo in NODE_IPS."""
+    if not (view.knows(Fact.CLIENTS) and view.knows(Fact.NODES)):
+        return False
+    return any(host in split_list(workload.env.get("OVN_DB_IPS", "")) for workload in view.workloads)

@@ -34,8 +34,9 @@ from harness.cluster.symptoms import SymptomKind
 from harness.cluster.unqueried import find_unqueried_leader
 from harness.errors import BadInput
 from harness.procedures import diagnosis
-from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis import client_lists, plan_checks
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
 from harness.procedures.diagnosis.conditions.symptoms import file_check_failed
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.stop.deletion_files import EvidenceReader, check_files_before_deletion
@@ -169,7 +170,7 @@ def _warn_down(node: Node) -> Check:
 
 def _list_findings(view: ClusterView, files: Files | None) -> list[Check]:
     """Return the findings, without the drift of clients, whose effect depends on the nodes that stop."""
-    findings = [finding for finding in diagnosis.findings(view, files) if finding.id != "DRIFT"]
+    findings = [item for item in diagnosis.findings(view, files) if item.id not in ("DRIFT", CLIENT_CANNOT_CONNECT)]
     # `ovnswap status` does not verify the files of a live cluster, so it cannot give the advice for a damaged one.
     if any(finding.id == file_check_failed.id for finding in findings):
         finder = RemedyFinder(view, (files or {}).get)
@@ -197,16 +198,15 @@ def _check_client(
 ) -> Check:
     """Check that a client which connects to ``hosts`` can still use the databases during the stop."""
     seen = f"{workload.ref} has OVN_DB_IPS {','.join(sorted(hosts))}, which differs from NODE_IPS"
-    if len(hosts) == 1 and hosts.isdisjoint(view.node_ips) and view.node_at(min(hosts)) is None:
+    if client_lists.may_be_service(view, hosts):
         why = "no node has this address; if it belongs to a Service, the client reconnects once that has a leader"
         return Check("DRIFT", WARN, seen, why)
-    if workload.kind == "DaemonSet":  # ovn-controller accepts any member of sb.
-        is_served = not staying or any(_is_reliable_voter(view, Database.SB, host) for host in hosts & reliable)
-        risk = "it lists no healthy member that stays up"
-    else:
-        is_served = staying <= hosts
+    if client_lists.is_write_client(workload):
         risk = "it needs the leader, and a member that it does not list may become the leader"
-    if is_served:
+    else:
+        risk = "it lists no healthy member that stays up"
+    sb_members = {host for host in reliable if _is_reliable_voter(view, Database.SB, host)}
+    if not staying or client_lists.is_served(workload, hosts, leaders=staying, sb_members=sb_members):
         return Check("DRIFT", WARN, seen, "it lists enough of the members that stay up")
     return _as_refusal(Check("DRIFT", REFUSED, seen, risk))
 

@@ -42,7 +42,7 @@ def for_both_databases(name: str) -> Alerts:
 NO_TOLERANCE = for_both_databases("OvnDatabaseCannotTolerateFailure")
 COLLECTION_FAILED = [("OvnswapCollectionFailed", "")]
 BLOCKED, DATA_AT_RISK = ("OvnDatabaseBlockingFinding", ""), ("OvnDatabaseDataAtRisk", "")
-CRITICAL_IDS = ("second-cluster", "two-leaders", "inconsistent-data", "LAST-COPY")
+CRITICAL_IDS = ("second-cluster", "two-leaders", "inconsistent-data", "LAST-COPY", "client-cannot-connect")
 EXPECTED_ALERTS: dict[str, Alerts] = {
     "healthy": [],
     "degraded": [*NO_TOLERANCE, BLOCKED],

@@ -12,7 +12,7 @@ as ``FAULT:NODE=CHOICES``, with its random choices and the seconds until the nex
     healthy           The advice fixed the cluster.
     loop              The same advice was given three times for an unchanged cluster.
     too-long          The limit on rounds, time or new machines was reached.
-    false-safe        ``status`` reports no problem, but the cluster is unhealthy.
+    false-safe        ``status`` reports no problem, but the cluster is unhealthy or the controller cannot write.
     repeated-request  ``status`` asked for the same input twice.
     unclear-advice    The advice is missing, or contains a placeholder that the operator cannot fill in.
     unknown-command   The advice contains a command that the simulated shell does not support.

@@ -19,6 +19,7 @@ from itertools import takewhile
 from harness.addons.pasted.collect import node_script
 from harness.cluster.faults import FaultKind
 from harness.executors.sim import database_files
+from tests.support.truth.advice_writes import can_controller_write
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck
 from tests.support.truth.faults import inject
@@ -32,7 +33,7 @@ OVNSWAP_COMMAND = re.compile(
     r"ovnswap (?:(?:plan|apply|check|guide) (?:recover|restore|remove|add|repair|readdress|replace)"
     r"|resume|abort|verify)\b"
 )
-OPTIONS_WITH_VALUE = {"--with", "--gone", "--copy", "--database", "--ovs-batch-size"}
+OPTIONS_WITH_VALUE = {"--with", "--gone", "--copy", "--database", "--ovs-batch-size", "--accept-finding"}
 FLAGS = {"--accept-stall", "--from-kubernetes", "--rollback", "--reconcile"}
 
 
@@ -277,6 +278,15 @@ class AdviceFollower:
                 return True
         return False
 
+    def check_writes(self) -> None:
+        """Raise :class:`Stuck` if ``status --exit-code`` passes although kube-ovn-controller could not write."""
+        if can_controller_write(self.environment.lab):
+            return
+        # The attempt took a while, so ask again. The cluster may have failed only after the first status.
+        self.paste()
+        if self.read("status", "--exit-code").code == 0 and not can_controller_write(self.environment.lab):
+            raise Stuck("false-safe", "status --exit-code exits with 0, but kube-ovn-controller cannot write")
+
     def run(self) -> None:
         """Follow the advice until ``status`` reports no problem. Raise :class:`Stuck` if that is impossible."""
         advice_counts: Counter[tuple[object, ...]] = Counter()
@@ -290,6 +300,8 @@ class AdviceFollower:
                 self.note(head)
             elif result.code or not head.strip():
                 raise Stuck("unclear-advice", f"status exited with code {result.code}: {last_error(result.err)}")
+            if head.startswith("safe to work"):
+                self.check_writes()
             if head.startswith("safe to work") and "warning:" not in head:
                 return
             if head.startswith("safe to work") and advice and advice[0].finding_id == "VERSION":

@@ -9,6 +9,7 @@ from harness.procedures.diagnosis.base import Condition
 from harness.procedures.diagnosis.conditions import (
     _empty_nb,
     access,
+    client_addresses,
     client_ports,
     installation,
     logged_faults,
@@ -95,6 +96,7 @@ CATALOGUE: tuple[Condition, ...] = (
         plan_blockers.detect_incomplete_rollout,
         stale_input.partly_told,
         stale_input.detect_unrecognized_input,
+        client_addresses.detect_unserved_client,
         plan_blockers.DRIFT,
     ),
     *(

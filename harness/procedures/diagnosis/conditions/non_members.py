@@ -20,7 +20,7 @@ from harness.cluster.database_copy import (
 )
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures.advice.remedy import CopyRecovery, FileComparison
+from harness.procedures.advice.remedy import CopyRecovery, FileComparison, UnreadCopies
 from harness.procedures.advice_tags import (
     Advice,
 )
@@ -224,11 +224,22 @@ def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
             forbids_all=True,
         )
     if not by_node:
-        for database in stray_servers.suspect_databases(view, files):
-            # Report nothing if every server is leaving or joining. A server that is stuck leaving must be restarted
-            # first.
-            if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
-                yield _possible_second_cluster_finding(view, database, files)
+        yield from _find_possible_second_clusters(view, files)
+
+
+def _find_possible_second_clusters(view: ClusterView, files: Files) -> Iterator[Check]:
+    if any(_is_stuck_leaving(view, database) for database in DATABASES):
+        return
+    for database in stray_servers.suspect_databases(view, files):
+        # Report nothing if every server is leaving or joining. A server that is stuck leaving must be restarted first.
+        if not all(status.status.startswith(("leaving", "joining")) for _, status in view.statuses(database)):
+            yield _possible_second_cluster_finding(view, database, files)
+
+
+def _is_stuck_leaving(view: ClusterView, database: Database) -> bool:
+    """Check whether ``database`` has no leader and a leaving server. No plan can run until that server restarts."""
+    statuses = [status for _, status in view.statuses(database)]
+    return view.leader(database) is None and any(status.status.startswith("leaving") for status in statuses)
 
 
 def _possible_second_cluster_finding(view: ClusterView, database: Database, files: Files) -> Check:
@@ -238,12 +249,12 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database, file
     """
     hosts = health.member_hosts(view, database)
     inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
-    outside = [node.name for node in stray_servers.missing_members(view, database)]
+    outside = [node.name for node in stray_servers.find_possible_holders(view, database, files)]
     authority = health.authoritative_status(view, database)
     todo, commands = _advise_on_possible_second_cluster(view, database, files, inside, outside)
     return Observation(
         f"the responding {database} cluster may be a new one without your data: it consists of {join_names(inside)}, "
-        f"while ovn-central on {join_names(outside)} runs outside it and may have the data",
+        f"while {join_names(outside)} may have the only copy",
         "a server that loses its disk and cannot reach the other members can bootstrap a new cluster",
         todo,
         commands,
@@ -260,16 +271,13 @@ def _advise_on_possible_second_cluster(
 ) -> tuple[str, tuple[str, ...]]:
     """Return the suggested fix and its commands. ``inside`` and ``outside`` split the nodes by cluster membership."""
     reachable = [node.name for node in stray_servers.find_possible_holders(view, database, files) if node.ready]
-    down = [node.name for node in view.nodes if node.name in outside and not node.ready]
+    down = [node.name for node in stray_servers.missing_members(view, database) if not node.ready]
     # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
     # Keeping the responding cluster discards every other copy, so offer that only if no reachable node may have one.
     if down and not reachable:
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
-        todo = (
-            f"do not delete any database files, and start {join_names(down)}; if that is not possible: "
-            f"ovnswap plan {keep}"
-        )
-        return todo, ()
+        advice = UnreadCopies(tuple(outside), f"do not delete any database files, and start {join_names(outside)}")
+        return tag(f"{advice.start}; if that is not possible: ovnswap plan {keep}", advice), ()
     running = [name for name in (*inside, *outside) if name not in down]
     commands = _build_cluster_id_commands(view, database, running)
     pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]

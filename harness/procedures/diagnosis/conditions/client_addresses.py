@@ -1,0 +1,84 @@
+"""The condition of clients whose OVN_DB_IPS lacks the servers that they need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from harness.cluster import DATABASES, ClusterView, Database, Fact, Workload, health
+from harness.cluster.addresses import host_of, is_ip, split_list
+from harness.cluster.ovs_restart.deferred_lists import read_lists
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis import client_lists
+from harness.procedures.diagnosis._step_commands import format_commands
+from harness.procedures.diagnosis.base import Files, Observation, condition
+from harness.procedures.steps import SetEnv
+from harness.util.phrases import join_names
+from harness.util.quoting import word
+
+CLIENT_CANNOT_CONNECT = "client-cannot-connect"
+
+
+@condition(CLIENT_CANNOT_CONNECT, suppressed_ids=("DRIFT",), has_plan_check=True)
+def detect_unserved_client(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report each write client that does not list a leader, and each DaemonSet that lists no member of sb.
+
+    This finding does not block plans, because a membership change corrects the lists.
+    """
+    if not view.knows(Fact.CLIENTS):
+        return
+    leaders = {db: host_of(pair[1].address) for db in DATABASES if (pair := view.leader(db)) is not None}
+    sb_members = frozenset(health.member_hosts(view, Database.SB))
+    for workload in view.workloads:
+        writes = client_lists.is_write_client(workload)
+        is_scaled_down = writes and workload.replicas == 0
+        if is_scaled_down or not (writes or sb_members):
+            continue
+        for listed in _read_node_lists(view, workload):
+            if not client_lists.is_served(workload, listed, leaders={*leaders.values()}, sb_members=sb_members):
+                yield _build_finding(view, workload, listed, leaders)
+                break
+
+
+def _read_node_lists(view: ClusterView, workload: Workload) -> list[frozenset[str]]:
+    """Return the lists of ``workload`` that consist of node addresses.
+
+    An empty list selects the Services of nb and sb, and a host name may resolve to any member.
+    """
+    lists = (listed for listed in read_lists(view, workload) if listed and all(map(is_ip, listed)))
+    return [listed for listed in lists if not client_lists.may_be_service(view, listed)]
+
+
+def _build_finding(
+    view: ClusterView, workload: Workload, listed: frozenset[str], leaders: dict[Database, str]
+) -> Check:
+    if client_lists.is_write_client(workload):
+        unlisted = {database: host for database, host in leaders.items() if host not in listed}
+        names = join_names(f"{database} ({view.name_at(host)})" for database, host in unlisted.items())
+        seen = f"{workload.ref} cannot write, because its OVN_DB_IPS lacks the leader of {names}"
+        why = "a write client connects only to the leader, so new pods may get no network"
+    else:
+        seen = f"{workload.ref} cannot connect, because its OVN_DB_IPS lists no member of sb"
+        why = "ovn-controller receives no changes, so new pods get no network"
+    is_in_template = listed == frozenset(split_list(workload.env.get("OVN_DB_IPS", "")))
+    todo, commands = _advise_on_template(view, workload) if is_in_template else _advise_on_pods(view, workload)
+    source = "the template" if is_in_template else "a pod"
+    evidence = (f"{source} of {workload.ref}: OVN_DB_IPS={','.join(sorted(listed))}",)
+    differing = listed.symmetric_difference(health.all_member_hosts(view))
+    return Observation(seen, why, todo, commands, evidence, hosts=tuple(sorted(differing)))
+
+
+def _advise_on_template(view: ClusterView, workload: Workload) -> tuple[str, tuple[str, ...]]:
+    if health.all_member_hosts(view) != set(view.node_ips):
+        return "fix the other findings first, because NODE_IPS does not match the Raft members either", ()
+    update = SetEnv(workload.kind, workload.name, "OVN_DB_IPS", view.node_ips)
+    return f"set OVN_DB_IPS of {workload.name} to the members' addresses", tuple(format_commands(view, update))
+
+
+def _advise_on_pods(view: ClusterView, workload: Workload) -> tuple[str, tuple[str, ...]]:
+    """Return the advice for pods that still have an older list than their template."""
+    at = f"{word(workload.ref)} -n {word(view.namespace)}"
+    if workload.strategy == "OnDelete":
+        return f"delete the outdated pods of {workload.name} one at a time, because no rollout replaces them", ()
+    if workload.paused:
+        return f"resume the rollout of {workload.name}", (f"kubectl rollout resume {at}",)
+    return f"wait for the rollout to replace the outdated pods: kubectl rollout status {at}", ()

@@ -1,0 +1,79 @@
+"""Decide whether a node outside the responding cluster may have the only copy of the data.
+
+Members that lose their disks can bootstrap an empty cluster without such a node. That cluster looks the same as one
+from which the node was kicked, whatever its size. Only evidence or the operator can therefore rule the node out.
+"""
+
+from __future__ import annotations
+
+from harness.cluster import CENTRAL, ClusterView, Database, Node, health
+from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.run_record import DONE, NO_EFFECT, PREPARED, RunRecord, unfinished
+from harness.cluster.saved_fields import has_temporary_min_ready
+
+MAX_DETECTION_SECONDS = 120.0
+"""The time for which a pod may still appear Ready after its node has failed. Kubernetes normally needs 40 to 50 s."""
+
+
+def give_up_copy(node: str) -> Acceptance:
+    """Return the value of ``--accept-finding`` by which the operator gives up the unread files on ``node``."""
+    return Acceptance(FILE_NOT_VERIFIED, node)
+
+
+def is_ruled_out(view: ClusterView, database: Database, node: Node) -> bool:
+    """Return whether ``database`` can do without the files on ``node``, which is down and is not a member."""
+    if give_up_copy(node.name) in view.accepted:
+        return True
+    return (
+        _is_explained_by_run(view, node) or _is_changed_by_unrecorded_plan(view) or _was_outlived(view, database, node)
+    )
+
+
+def _is_explained_by_run(view: ClusterView, node: Node) -> bool:
+    """Check whether the last recorded run that concerns ``node`` has left it outside the cluster."""
+    for run in reversed(view.runs):
+        if run.effect in (NO_EFFECT, PREPARED):
+            continue
+        if run.is_open and run.replaced_databases:
+            return True  # The run has chosen the data, and the other nodes have yet to join.
+        if node.name in run.gone or node.address in run.gone:
+            return True
+        if _is_first_operand(run, node) or node.name == run.spare or node.address == run.spare_address:
+            has_removed = run.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and _is_first_operand(run, node)
+            return run.is_open or (run.state == DONE and has_removed)
+    return False
+
+
+def _is_first_operand(run: RunRecord, node: Node) -> bool:
+    return run.node in (node.name, node.address) or run.node_address == node.address
+
+
+def _is_changed_by_unrecorded_plan(view: ClusterView) -> bool:
+    """Check whether a plan without a run record has begun. Pasted output and a lab have no records.
+
+    The plan has passed this check, and sets minReadySeconds before it kicks the old node or lists the new one.
+    """
+    central = view.workload(CENTRAL)
+    return central is not None and has_temporary_min_ready(central) and unfinished(view.runs) is None
+
+
+def _was_outlived(view: ClusterView, database: Database, node: Node) -> bool:
+    """Check whether a majority of NODE_IPS has served ``database`` since a time at which ``node`` also served it.
+
+    A pod is Ready only while its servers have quorum, and two quorums overlap. The members were therefore in the same
+    cluster as ``node``. None of them has started on an empty disk since, because a restart makes a pod NotReady.
+    """
+    pod = view.central_pod(node.name)
+    if pod is None or pod.unready_since is None:
+        return False
+    last_ready = pod.unready_since - MAX_DETECTION_SECONDS
+    if pod.created is None or pod.created > last_ready:
+        return False  # This pod may never have been Ready.
+    members = health.member_hosts(view, database)
+    witnesses = {
+        other.address
+        for other in view.pods_of(CENTRAL)
+        if other.ready and other.address in members and other.ready_since is not None and other.ready_since < last_ready
+    }
+    return len(witnesses) >= health.majority(len(view.node_ips))
