@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, Protocol, cast
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -120,8 +120,7 @@ class StopControl(Protocol):
         """
 
 
-@runtime_checkable
-class FirstChangeControl(StopControl, Protocol):
+class FirstChangeControl(Protocol):
     """A :class:`StopControl` that can also stop a step which has started, but has not changed anything yet."""
 
     def before_first_change(self, view: ClusterView, *, is_ready: bool) -> str:
@@ -347,10 +346,12 @@ class Runner:
 
     def _stop_if_requested(self, number: int, step: Step, view: ClusterView, *, is_ready: bool) -> None:
         """Honor a request that has arrived during the checks of the run's first change, which can take minutes."""
-        if self._has_acted or not is_change(step) or not isinstance(self._control, FirstChangeControl):
+        # The controls of users may lack this method.
+        if self._has_acted or not is_change(step) or not hasattr(self._control, "before_first_change"):
             return
+        control = cast(FirstChangeControl, self._control)
         try:
-            reason = self._control.before_first_change(view, is_ready=is_ready)
+            reason = control.before_first_change(view, is_ready=is_ready)
         except Interrupted as error:
             raise _StoppedBeforeChange(error) from None
         if reason:

@@ -631,8 +631,8 @@ def _run_once(
         event_log[:-1] = [line for line in event_log[:-1] if has_tag(line, *ImpactEvent)]
     measurements = [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
     event_log[-1:-1] = [f"{'':11}{line}" for line in measurements]
-    if summary.has_failed:
-        event_log += ["", *explanation_lines(summary)]
+    if explanation := explanation_lines(summary):  # An exempt run has one too.
+        event_log += ["", *explanation]
     fields = {
         "apiVersion": API_VERSION,
         "kind": "RehearsalRun",

@@ -24,12 +24,12 @@ UUID_SUFFIX = "0000-1111-4222-8333-444455556666"
 def server(database: Database, node: str, leader: str = "ctl-a", **changes: Any) -> MemberStatus:
     """Return the status of the healthy ``database`` server on ``node``, with ``changes`` applied."""
     sids = SIDS[database]
-    is_leader = node == leader
+    is_leader, log_end = node == leader, changes.get("log_end", 41)
 
     def entry(other: str) -> ServerEntry:
         server_entry = ServerEntry(sids[other], sids[other], _raft_address(database, other), is_self=other == node)
         if is_leader:
-            server_entry = server_entry._replace(next_index=41, match_index=40)
+            server_entry = server_entry._replace(next_index=log_end, match_index=log_end - 1)
         return (
             server_entry
             if other == node
@@ -50,7 +50,7 @@ def server(database: Database, node: str, leader: str = "ctl-a", **changes: Any)
         vote="self" if is_leader else sids[leader],
         election_timer=5000,
         log_start=2,
-        log_end=41,
+        log_end=log_end,
         election_started_ms=88_000 if is_leader else None,
         election_reason="timeout" if is_leader else None,
         election_won_ms=87_990 if is_leader else None,
