@@ -29,7 +29,9 @@ def server(database: Database, node: str, leader: str = "ctl-a", **changes: Any)
     def entry(other: str) -> ServerEntry:
         server_entry = ServerEntry(sids[other], sids[other], _raft_address(database, other), is_self=other == node)
         if is_leader:
-            server_entry = server_entry._replace(next_index=log_end, match_index=log_end - 1)
+            # The leader's own entry keeps the index at which its term started.
+            next_index = 41 if other == node else log_end
+            server_entry = server_entry._replace(next_index=next_index, match_index=next_index - 1)
         return (
             server_entry
             if other == node
