@@ -835,6 +835,15 @@ class ScaleIn(Scale):
         # An unscheduled pod is always deleted first.
         return self._check_remaining_pods(view) if any(pod.node is not None for pod in victims) else None
 
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        # A member can fail just before Kubernetes selects a pod. Among NotReady pods, the lowest cost is deleted first.
+        workload = view.workload(self.workload)
+        if workload is not None and self.replicas < workload.replicas and rollout_order.has_deletion_cost(view):
+            for pod in rollout_order.scale_in_victims(view, workload):
+                if pod.node is not None and pod.address not in view.node_ips:
+                    executor.annotate_pod(pod.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
+        super().act(executor, view)
+
     def _check_remaining_pods(self, view: ClusterView) -> Problem | None:
         """Return a problem if the NotReady pod of a remaining member could be deleted instead of a surplus pod."""
         remaining = {node.address for node in view.labelled()} & {*view.node_ips} & health.all_member_hosts(view)
