@@ -6,6 +6,7 @@ import pytest
 
 from harness.cluster import Versions, northd_lock
 from harness.cluster.spec import ClusterSpec
+from harness.procedures import steps
 from harness.rehearsal import single_run
 from harness.rehearsal.control_run import idle_cluster_case
 from tests.support.known_failures import find_unlisted, stored_cases
@@ -27,6 +28,7 @@ SLICES = 20
 """The number of test cases into which the runs of one change and one fault are divided."""
 
 FULL_DISK_OF_LOCK_HOLDER = f"14:before:disk-full@{FIRST}"
+STOP_AT_SCALE_DOWN = f"19:during:stop@{SECOND}"
 
 
 @pytest.mark.sampled("stalls with a fault", 80)
@@ -46,12 +48,18 @@ def test_single_fault_stays_within_limit_or_has_listed_cause(change, fault, part
     [
         ("add", FULL_DISK_OF_LOCK_HOLDER),
         ("replace-follower", f"19:during:disk-full@{FIRST}"),
+        ("replace-leader", STOP_AT_SCALE_DOWN),
         ("replace-leader", f"15:before:partition@{SECOND}"),
         ("remove", f"12:during:crash@{FIRST}"),
     ],
 )
 def test_chosen_fault_stays_within_limit(change, at):
     assert describe_excess(build_case(change, at)) is None
+
+
+def test_limit_is_exceeded_if_scale_down_can_delete_failed_member(monkeypatch):
+    monkeypatch.setattr(steps.ScaleIn, "act", steps.Scale.act)
+    assert describe_excess(build_case("replace-leader", STOP_AT_SCALE_DOWN)) is not None
 
 
 def test_limit_is_exceeded_if_failed_member_keeps_northd_lock(monkeypatch):
