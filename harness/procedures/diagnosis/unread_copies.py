@@ -39,14 +39,18 @@ def _is_explained_by_run(view: ClusterView, node: Node) -> bool:
             return True  # The run has chosen the data, and the other nodes have yet to join.
         if node.name in run.gone or node.address in run.gone:
             return True
-        if _is_first_operand(run, node) or node.name == run.spare or node.address == run.spare_address:
-            has_removed = run.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and _is_first_operand(run, node)
+        if _is_first_operand(view, run, node) or node.name == run.spare or node.address == run.spare_address:
+            has_removed = run.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and _is_first_operand(view, run, node)
             return run.is_open or (run.state == DONE and has_removed)
     return False
 
 
-def _is_first_operand(run: RunRecord, node: Node) -> bool:
-    return run.node in (node.name, node.address) or run.node_address == node.address
+def _is_first_operand(view: ClusterView, run: RunRecord, node: Node) -> bool:
+    if run.node in (node.name, node.address) or run.node_address == node.address:
+        return True
+    # Earlier releases did not record the address. After the Node is deleted, it is the only one in use without a Node.
+    has_lost_address = run.is_open and bool(run.node) and not run.node_address and view.node(run.node) is None
+    return has_lost_address and [host for host in view.node_ips if view.node_at(host) is None] == [node.address]
 
 
 def _is_changed_by_unrecorded_plan(view: ClusterView) -> bool:

@@ -18,7 +18,8 @@ from tests.support.paths import ROOT
 EXAMPLE = ROOT / "examples" / "maintenance" / "add-member.sh"
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 NEW_NODE = SPEC.node_names()[3]
-SEEDS = range(1, 41)
+SEEDS = range(71, 111)
+"""Schedules that include some in which an old pod keeps ovn-northd's lock while the new member leads nb."""
 
 
 def run_seeds(text: str, way: str):

@@ -115,10 +115,10 @@ def test_status_stop_check_and_end_checks_apply_same_rule(deferred, operator, li
     assert (result.code == 0) == is_accepted, result.out
 
 
-def test_outdated_write_client_is_still_drift(deferred, operator):
+def test_outdated_write_client_is_still_reported(deferred, operator):
     set_list(deferred, A, B, C, kind="Deployment", name="kube-ovn-controller")
     findings = json.loads(operator.type("status", "-o", "json").stdout)["findings"]
-    assert "DRIFT" in [finding["id"] for finding in findings]
+    assert "client-cannot-connect" in [finding["id"] for finding in findings]
 
 
 def test_repeated_change_updates_list_only_without_option(deferred):

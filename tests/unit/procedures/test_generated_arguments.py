@@ -36,7 +36,7 @@ ARGUMENTS = {
     **dict.fromkeys(("address", "leaver", "newcomer"), ADDRESSES),
     **dict.fromkeys(("addresses", "down", "following"), tuples_of(ADDRESSES)),
     "apart": st.just(()) | st.tuples(ADDRESSES, ADDRESSES),
-    **dict.fromkeys(("gone", "founded", "deferred"), tuples_of(NODES)),
+    **dict.fromkeys(("gone", "founded", "deferred", "any_order"), tuples_of(NODES)),
     **dict.fromkeys(("file", "digest", "name"), TEXTS),
     **dict.fromkeys(("until_success", "cleanup", "is_down", "use_run_cluster"), st.booleans()),
     "arguments": st.tuples(TEXTS, TEXTS),

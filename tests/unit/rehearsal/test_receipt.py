@@ -95,8 +95,9 @@ def test_failure_report_includes_replay_command_for_ovsdb() -> None:
     unsafe = ("--procedure", "documented", "--pace", "60", "--faults", "lost-answer")
     result = ovnswap(*REMOVE, *unsafe, "--runs", "2", "--jobs", "1", "-v", *RELEASE_OPTIONS.split(), "--ovs", "3.1")
     lines = result.stdout.splitlines()
-    sim = next(line for line in lines if "  replay: " in line).partition("replay: ")[2]
-    real = next(line for line in lines if "  ovsdb:  " in line).partition("ovsdb:  ")[2]
+    at = next(index for index, line in enumerate(lines) if "  ovsdb:  " in line)
+    sim = next(line for line in reversed(lines[:at]) if "  replay: " in line).partition("replay: ")[2]
+    real = lines[at].partition("ovsdb:  ")[2]
     assert real.replace(" --backend ovsdb", "") == sim.replace(" --ovs 3.1", "") != real
 
 

@@ -386,7 +386,8 @@ def test_replay_command_selects_same_procedure(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_replay_command_fails_if_script_stalls_writes() -> None:
     path = RUNBOOKS_DIR / "operators" / "helm-add.sh"
-    result = ovnswap("gate", str(path), "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
+    options = ("--max-stall", "5", "--runs", "1", "--jobs", "1", "--replays", "0")
+    result = ovnswap("gate", str(path), *options, "-o", "json")
     (failure,) = json.loads(result.stdout)["subjects"][0]["stories"]
     replayed = ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json")
     assert (replayed.exit_code, json.loads(replayed.stdout)["ends"]) == (1, failure["verdict"])
