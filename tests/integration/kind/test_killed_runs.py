@@ -16,9 +16,10 @@ from itertools import cycle
 
 import pytest
 
-from harness.cluster import CENTRAL, Database
+from harness.cluster import CENTRAL, Database, run_record
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
+from harness.operations import connection
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.kind.operators import ObservedStep, Operator, RunningCommand
 from tests.support.kind.outcomes import Client, assert_ended, summary
@@ -177,7 +178,10 @@ def test_resume_finishes_run_killed_at_random_step_from_other_machine(
                 killed.append(title)
                 pair = [people[-1].elsewhere(), people[-1].elsewhere()]
                 people += pair
-                run = winner([user.begin("resume") for user in pair])
+                # A run that was killed before its first change is closed.
+                is_open = run_record.unfinished(connection.read_lock(fresh_lab)[1]) is not None
+                command = ("resume",) if is_open else ("apply", verb, node)
+                run = winner([user.begin(*command) for user in pair])
             result = run.end()
             assert result.code == ExitCode.OK, result.err
             assert_ended(fresh_lab, plan, client.history())

@@ -168,7 +168,7 @@ def apply_with_kills(
     codes: list[int],
 ) -> None:
     """Run ``apply``, then ``resume`` after each kill, until the change is complete."""
-    arguments = ("apply", *request.subject.split())
+    arguments = first_command = ("apply", *request.subject.split())
     again = 0
     while again < MAX_RETRIES:
         run = launcher.begin(*arguments)
@@ -181,7 +181,10 @@ def apply_with_kills(
         codes.append(run[0].returncode)
         if codes[-1] == ExitCode.OK or "no unfinished run found" in read_output(run):
             return
-        assert codes[-1] in RETRYABLE_EXIT_CODES, read_output(run)
+        if codes[-1] == ExitCode.USAGE and "ovnswap apply" in read_output(run):
+            arguments = first_command  # A run that was killed before its first change is closed.
+        else:
+            assert codes[-1] in RETRYABLE_EXIT_CODES, read_output(run)
         again += 1
     raise AssertionError(f"too many retries, exit codes {codes}; last output:\n{read_output(run)}")
 

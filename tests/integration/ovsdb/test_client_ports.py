@@ -62,8 +62,9 @@ def probe_peer(setup, *, uses_tls):
     command = ["env", f"ENABLE_SSL={str(uses_tls).lower()}", f"POD_IP={OWN}", *ISOLATE, "sh", "-c", SERVE, "sh"]
     lines = subprocess.check_output([*command, setup, PROBE_SCRIPT], text=True).splitlines()
     probes = [probe for probe in map(parse_probe, lines) if probe is not None]
-    assert [(probe.target, probe.port) for probe in probes] == [(PEER, 6641), (PEER, 6642)]
-    return [probe.state for probe in probes], sum(int(line.split()[0]) for line in lines if "dpt:" in line)
+    assert [(probe.target, probe.port) for probe in probes] == [(OWN, 6641), (OWN, 6642), (PEER, 6641), (PEER, 6642)]
+    states = [probe.state for probe in probes if probe.target == PEER]
+    return states, sum(int(line.split()[0]) for line in lines if "dpt:" in line)
 
 
 @needs_namespaces
