@@ -168,7 +168,7 @@ def test_apply_changes_nothing_without_kube_backend() -> None:
 @pytest.mark.parametrize(("suffix", "code"), [("", 5), (" || true", 0)])
 def test_stopped_apply_is_resumed_only_if_script_reports_it(suffix: str, code: int) -> None:
     scale_down = next(change.number for change in run_text(APPLY).changes if change.what == "scale ovn-central 3")
-    run = run_text(APPLY + suffix, f"{scale_down}:after:stop@{SECOND}")
+    run = run_text(APPLY + suffix, f"{scale_down}:after:node-loss@{SECOND}")
     assert run.code == code
     assert bool(run.failures) is (code == 0)
 
