@@ -111,10 +111,11 @@ def test_script_updates_ovs_ovn_on_all_live_nodes_with_chart_v2(tmp_path: Path) 
     assert {pod.env["OVN_DB_IPS"] for pod in agents} == {",".join(view.node_ips)}
 
 
-def test_script_fails_before_kick_if_rollout_is_paused_too_late(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """If each kubectl call takes 14 seconds, the next pod is deleted before ``rollout pause`` takes effect."""
+def test_script_stops_if_rollout_is_paused_too_late(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If each kubectl call takes 14 seconds, the next pod is deleted before ``rollout pause`` takes effect.
+
+    The rollout of the first pod is held, so it cannot overrun. The script stops at the second pod.
+    """
     monkeypatch.setattr(terminal, "TAKES", 14.0)
     lab = cluster(members=5)
     (tmp_path / "plan.sh").write_text(script_for(lab, "replace"))
@@ -123,7 +124,7 @@ def test_script_fails_before_kick_if_rollout_is_paused_too_late(
     assert re.search(r"NOT DONE: .*\d.*\brollout\b", shell.screen)
     last_message = shell.screen.rpartition("NOT DONE: ")[2]
     assert not re.search(r"sh plan\.sh \d", last_message), "the script should not offer to resume"
-    assert "cluster/kick" not in str(shell.calls)
+    assert re.findall(r"^step \d+: (.*\S)", shell.screen, re.MULTILINE)[-1] == "roll pod 2 of 5"
 
 
 @pytest.mark.sampled("scripts pasted", 3)
