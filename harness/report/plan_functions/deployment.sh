@@ -130,12 +130,24 @@ scale_in_blocker() (
     }'
 )
 
+# mark_old_pods: give the pods on the old nodes the lowest deletion cost. If a
+# remaining member fails just before the scale-down, it then keeps its pod.
+mark_old_pods() (
+  rows=$(pods) || fail "$rows"
+  for pod in $(echo "$rows" | awk -F'|' -v old=" $old_ips " \
+    '$3 != "" && $7 == "" && index(old, " " $3 " ") { print $1 }'); do
+    k annotate pod "$pod" --overwrite \
+      controller.kubernetes.io/pod-deletion-cost=-1000 || exit
+  done
+)
+
 # scale_in REPLICAS: scale down as soon as that deletes no Ready pod.
 scale_in() (
   now=$(central '{.spec.replicas}') && [ -n "$now" ] ||
     fail 'failed to read the replica count of ovn-central'
   [ "$now" -gt "$1" ] || exit 0
   until_so 180 'a pod that is safe to delete' scale_in_blocker "$1" &&
+    mark_old_pods &&
     k scale deployment ovn-central --replicas="$1" &&
     until_so 300 'the surplus pod to be deleted' surplus_pods "$1"
 )

@@ -32,6 +32,13 @@ read_raft() (
     function is_repaired(peer) {
       return what ~ /^(repair|states)$/ && is_ignored(peer)
     }
+    # The leader sends nothing new to a follower until it has acknowledged the
+    # entries that it already has. After a full disk, it may never do so.
+    function is_unacknowledged(peer,  awaited) {
+      if (peer == leader || ((leader, peer) in next_index) == 0) return 0
+      awaited = next_index[leader, peer]
+      return awaited <= last[leader] && awaited <= last[peer]
+    }
     function problem_of(peer,  k) {
       if (member[peer] == 0) return "is down or is not a member"
       if (gone[peer] != "") return "is terminating"
@@ -42,6 +49,7 @@ read_raft() (
       if (count[peer] != total) return "has an outdated member list"
       if (last[leader] - match_index[leader, peer] > 16)
         return "lags behind the leader"
+      if (is_unacknowledged(peer)) return "receives no new entries"
       for (k = 1; k <= total && what != "half"; k++)
         if (is_ignored(hosts[k]) == 0 && disconnected(peer, hosts[k]))
           return "cannot reach " hosts[k]
@@ -84,6 +92,7 @@ read_raft() (
       if ($0 ~ /\(removing/) pending[ip] = 1
       for (i = 5; i <= NF; i++) {
         if ($i ~ /^match_index=/) match_index[ip, server] = substr($i, 13) + 0
+        if ($i ~ /^next_index=/) next_index[ip, server] = substr($i, 12) + 0
         if ($i ~ /^next_index=/ && $5 == "(self)")
           first[ip] = substr($i, 12) + 0
       }

@@ -16,7 +16,7 @@ from harness.cluster.view import PendingServer
 from harness.procedures.steps import RestartOutdated
 from harness.report.plan_script import _load_functions, required_functions
 from tests.support.messages import mentions
-from tests.support.views import healthy
+from tests.support.views import C, healthy
 
 PODS = "one|node1|10.0.0.1|Running|True|2026-01-01||"
 UNATTENDED = """label=a=b
@@ -210,6 +210,19 @@ def test_script_does_not_scale_down_while_old_pod_is_ready_and_remaining_pod_is_
     assert subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60).stdout
 
 
+@pytest.mark.parametrize(("old_ips", "marked"), [("10.0.0.3", ["pod3"]), ("10.0.0.9", []), ("", [])])
+def test_script_gives_only_old_pod_lowest_deletion_cost_before_scaling_down(old_ips: str, marked: list[str]) -> None:
+    rows = [pod_row(1, NEW_LIST), pod_row(2, NEW_LIST), pod_row(3, NEW_LIST), f"pod4|||Pending|False|||{NEW_LIST}"]
+    stubs = f"""old_ips={old_ips}
+pods() {{ printf '%s\\n' {shlex.join(rows)}; }}
+central() {{ echo 3; }}
+until_so() {{ :; }}
+k() {{ echo "$1 $3"; }}"""
+    text = f"{required_functions(['scale_in 2'])}\n{stubs}\nscale_in 2"
+    done = subprocess.run(["sh", "-c", text], capture_output=True, text=True, check=True, timeout=60)
+    assert done.stdout.splitlines() == [*(f"annotate {pod}" for pod in marked), "scale ovn-central"]
+
+
 @pytest.mark.parametrize(("pods", "waits"), [("one|node1||True|new two|||False|new", False), ("two|||False|new", True)])
 def test_script_waits_for_unscheduled_client_pod_only_if_no_other_runs(pods: str, waits: bool) -> None:
     stubs = f"""live_nodes() {{ printf ' %s ' node1 node2; }}
@@ -236,6 +249,23 @@ def test_health_check_reports_second_cluster_on_node_that_is_not_member(ignored:
     command = ["sh", "-c", f"{required_functions(['read_raft'])}\nread_raft trouble {ignored}"]
     done = subprocess.run(command, input="\n".join(replies), capture_output=True, text=True, check=True, timeout=60)
     assert (done.stdout == "") is is_healthy, done.stdout
+
+
+@pytest.mark.parametrize(
+    ("behind", "unacknowledged", "is_healthy"),
+    [(4, 1, False), (4, 4, False), (4, 0, True), (0, 2, True)],
+    ids=["first entry received", "all entries received", "entries in transit", "follower queried after leader"],
+)
+def test_health_check_reports_follower_that_receives_no_entries(
+    behind: int, unacknowledged: int, is_healthy: bool
+) -> None:
+    cluster = healthy(3).lagging(Database.NB, C, behind)
+    cluster.tell(Database.NB, C, log_end=cluster.raft[Database.NB].log_end - behind + unacknowledged)
+    statuses = cluster.view().statuses(Database.NB)
+    replies = [f"@ {host_of(status.address)} {node}\n{raft_status.render(status)}" for node, status in statuses]
+    command = ["sh", "-c", f"{required_functions(['read_raft'])}\nread_raft trouble"]
+    done = subprocess.run(command, input="\n".join(replies), capture_output=True, text=True, check=True, timeout=60)
+    assert done.stdout == "" if is_healthy else mentions(done.stdout, cluster.address(C))
 
 
 def test_functions_can_be_pasted_into_interactive_bash(tmp_path: Path) -> None:
