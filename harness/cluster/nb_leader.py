@@ -41,6 +41,9 @@ A transfer is made without that protection only if the cluster cannot recover ot
 cannot start because it lacks the leader of nb, a repaired member cannot find the leaders, or a stopping run leaves the
 clients without a leader. A replacement in a cluster of two members can also need such a transfer.
 
+If a member fails and the old and the new node then lead one database each, sb receives no changes. The runner still
+keeps the protection, because nb accepts writes and the failed member may return. It warns when it stops.
+
 Lock transfers
 --------------
 

@@ -141,6 +141,7 @@ class Rehearsal:
         fault_free_stall: The longest write stall of that run, in seconds.
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
         idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
+        step_titles: The titles of the steps at which a fault can be injected, by step number.
     """
 
     case: Case
@@ -164,6 +165,7 @@ class Rehearsal:
     fault_free_stall: float = 0.0
     command_step_count: int = 0
     idle_stall: Stall | None = None
+    step_titles: Mapping[int, str] = field(default_factory=dict)
 
     @property
     def complete(self) -> bool:
@@ -255,6 +257,7 @@ class RehearsalCases:
         switch_restarts: The restarts of the ovs-ovn pods in a simulated run without faults.
         fault_free_stall: The longest write stall of that run, in seconds.
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
+        step_titles: The titles of the steps at which a fault can be injected, by step number.
     """
 
     cases: Iterable[Case]
@@ -268,6 +271,7 @@ class RehearsalCases:
     switch_restarts: SwitchRestarts | None = None
     fault_free_stall: float = 0.0
     command_step_count: int = 0
+    step_titles: Mapping[int, str] = field(default_factory=dict)
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -286,13 +290,14 @@ class RehearsalCases:
         matrix = len(fault_step_combinations([*from_start, *singles]))
         names = tuple(fault.name for fault in (*faults, *misconfigurations))
         changing = {point.step: point.title for point in injection_points if point.position is Position.DURING}
+        titles = {point.step: point.title for point in injection_points}
         if request.pairs == "all":
             all_pairs = fault_plans.all_pairs(case, injection_points, faults, sources)
-            return cls(all_pairs, len(all_pairs), matrix, len(injection_points), names, changing)
+            return cls(all_pairs, len(all_pairs), matrix, len(injection_points), names, changing, step_titles=titles)
         selected = list(fault_plans.covering_fault_pairs(case, injection_points, faults)) if request.pairs else singles
         # The misconfigurations come first, because even a short rehearsal must include these common mistakes.
         cases = [*from_start, *fault_plans.order_in_rounds([*fault_plans.with_schedules(selected, sources)], changing)]
-        return cls(cases, len(cases), matrix, len(injection_points), names, changing)
+        return cls(cases, len(cases), matrix, len(injection_points), names, changing, step_titles=titles)
 
     def limit(self, runs: int | None) -> RehearsalCases:
         """Return a copy that is limited to the first ``runs`` cases. None means no limit."""
@@ -528,6 +533,7 @@ def run_rehearsal(
         pairs=request.pairs,
         again=classifier.confirmations.add_differences(repeated),
         changing=cases.mutating_steps,
+        step_titles=cases.step_titles,
         exposure=cases.exposure,
         switch_restarts=cases.switch_restarts,
         fault_free_stall=cases.fault_free_stall,

@@ -40,6 +40,7 @@ class ImpactEvent(Enum):
     WRITES_RESUMED = auto()
     WRITES_STILL_STOPPED = auto()
     POD_STOPPED = auto()
+    FAULT_REPAIRED = auto()
 
 
 def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None = None) -> RunSummary:
@@ -56,8 +57,11 @@ def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None =
 
 
 def add_impact_events(summary: RunSummary, history: History, pod_stops: Sequence[PodStop]) -> RunSummary:
-    """Return ``summary`` with the stalls in ``history`` and the ``pod_stops`` in its event log."""
+    """Return ``summary`` with the stalls in ``history``, the ``pod_stops`` and the lab's repair in its event log."""
     events = [*summary.story, *_list_pod_events(pod_stops, since=history.started), *_list_stall_events(history)]
+    if summary.repaired_at is not None:
+        message = "the lab undoes the fault, which would need a repair in a real cluster"
+        events.append((summary.repaired_at, tag(message, ImpactEvent.FAULT_REPAIRED)))
     return replace(summary, story=tuple(sorted(events, key=lambda event: event[0])))
 
 

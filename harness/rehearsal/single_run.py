@@ -96,6 +96,9 @@ REPLICATION_DELAY = 10.0
 WRITE_TIMEOUT = 20.0
 """The simulated seconds allowed for a write to succeed once there is a leader. ovn-northd pauses for up to 8 s."""
 
+SELF_RECOVERY_SECONDS = 60.0
+"""The simulated seconds in which writes normally resume after a fault: an election, and ovn-northd's back-off."""
+
 
 @dataclass(frozen=True, slots=True)
 class RunSummary:
@@ -152,6 +155,10 @@ class RunSummary:
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
     leftovers: tuple[str, ...] = ()
     """The problems in the final state of an unsafe plan run, whose ``reasons`` are only the safety violations."""
+    repaired_at: float | None = None
+    """The time at which the lab undid a permanent fault, for example by powering on a lost node."""
+    stalls_until_repair: bool = False
+    """Whether writes had not resumed by themselves at ``repaired_at``, so ``stalls`` is only a lower bound."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -242,6 +249,7 @@ class RehearsalRun:
         self._tracker: StepTracker | None = None
         """The pending steps of a user's procedure, while its run is unfinished."""
         self._has_lost_quorum_permanently = False
+        self._repaired_at: float | None = None
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
 
@@ -490,11 +498,14 @@ class RehearsalRun:
     def _heal(self) -> None:
         """End all faults. If the case allows it, a random subset of the nodes stays broken."""
         # Healing also powers on a node that is lost permanently. A real cluster would stay as it is now.
-        if not self._has_healed and any(map(_is_permanent, self._case.hits)):
+        ends_permanent_fault = not self._has_healed and any(map(_is_permanent, self._case.hits))
+        if ends_permanent_fault:
             self._has_lost_quorum_permanently = not _has_running_majority(self._lab.view())
         self._has_healed = True
         self._injector.heal(self._tape.choose)
         self._oracle.unhealed_nodes = self._injector.unhealed_nodes
+        if ends_permanent_fault and set(self._injector.affected_nodes).difference(self._injector.unhealed_nodes):
+            self._repaired_at = self._lab.now()
 
     def _await_healthy(self) -> bool:
         """Poll with backoff until the cluster is healthy. Return False on timeout."""
@@ -571,6 +582,8 @@ class RehearsalRun:
             leftovers=self._oracle.leftovers,
             skipped_steps=self._skipped_steps,
             switch_restarts=self._oracle.observer.read_switch_restarts(),
+            repaired_at=self._repaired_at,
+            stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(self._history, self._repaired_at),
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:
@@ -594,6 +607,15 @@ class RehearsalRun:
 def _is_permanent(planned: PlannedFault) -> bool:
     fault = catalogue.get_fault(planned.trouble)
     return partial_heal.is_lasting(fault.kinds) and not fault.duration
+
+
+def _has_lasting_stall(history: History, at: float) -> bool:
+    """Return whether nb or sb was in a write stall at the time ``at``, and had had enough time to recover by itself.
+
+    The lab ends the faults right after the last step, so a younger stall may only be waiting for an election.
+    """
+    gaps = (gap for database in DATABASES for gap in history.stalls(database, SELF_RECOVERY_SECONDS))
+    return any(start + SELF_RECOVERY_SECONDS <= at <= end for start, end in gaps)
 
 
 def _has_running_majority(view: ClusterView) -> bool:

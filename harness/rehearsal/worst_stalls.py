@@ -29,8 +29,8 @@ OTHER_ACTOR_FAULTS = frozenset(
 class Stall:
     """The longest write stall of one run, in nb or sb.
 
-    ``needs_repair`` is true if quorum did not return by itself. The lab then ended the stall by restoring a lost node
-    or by ending the run, so ``seconds`` is only a lower bound.
+    ``needs_repair`` is true if quorum or the writes did not return by themselves. The lab then ended the stall by
+    undoing a permanent fault or by ending the run, so ``seconds`` is only a lower bound.
     """
 
     seconds: float
@@ -39,7 +39,8 @@ class Stall:
 
     @classmethod
     def from_summary(cls, summary: RunSummary) -> Stall:
-        return cls(max(summary.stalls), summary.case, needs_repair=summary.ends_without_quorum)
+        needs_repair = summary.ends_without_quorum or summary.stalls_until_repair
+        return cls(max(summary.stalls), summary.case, needs_repair=needs_repair)
 
     @property
     def rank(self) -> tuple[bool, float, str, str]:

@@ -28,6 +28,7 @@ from harness.report.rehearsal_parts.grid import build_grid
 from harness.report.rehearsal_parts.lab_origin import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal_parts.results import build_faults_section, build_results_section
 from harness.report.rehearsal_parts.risks import build_risks_section
+from harness.report.rehearsal_parts.stalls import describe_exempt_runs
 from harness.report.rehearsal_parts.summary import build_summary_sections
 from harness.report.rehearsal_text import (
     conclusion_lines,
@@ -79,7 +80,7 @@ def rehearsal_page(
         title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
         verdict=_page_verdict(rehearsal),
         summary=short_verdict_line(rehearsal).removeprefix("verdict: "),
-        conclusion=tuple(conclusion_lines(rehearsal)),
+        conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),
         replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
         facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
         tables=(other_failures,) if other_failures.rows else (),

@@ -47,7 +47,7 @@ from harness.report.rehearsal_parts.brief import (
     list_omissions,
 )
 from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_lines, summarize_exposure
-from harness.report.rehearsal_parts.stalls import list_stall_warnings, stall_data, stall_lines
+from harness.report.rehearsal_parts.stalls import describe_exempt_runs, list_stall_warnings, stall_data, stall_lines
 from harness.report.switch_text import format_switch_facts, serialize_restarts
 from harness.report.tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count
@@ -252,13 +252,7 @@ def _stall_lines(rehearsal: Rehearsal) -> list[str]:
 
 def _risk_lines(rehearsal: Rehearsal) -> list[str]:
     """Return the lines that name the faults of the exempt runs, which the stalls and the verdict leave out."""
-    counts: Counter[str] = Counter()
-    for failure in rehearsal.tally.attributed_failures:
-        counts.update(failure.fault_counts)
-    if not counts:
-        return []
-    runs = format_count(rehearsal.tally.exempt_runs, "exempt run")
-    line = f"risk: the fault alone broke the cluster in {runs}: {', '.join(sorted(counts))}"
+    line = describe_exempt_runs(rehearsal)
     return textwrap.wrap(line, WIDTH, subsequent_indent="      ", break_on_hyphens=False)
 
 
@@ -649,6 +643,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "secondsToleratingNothing": summary.at_zero,
         "secondsWithoutMajority": summary.without,
         "endsWithoutQuorum": summary.ends_without_quorum,
+        "stallsUntilRepair": summary.stalls_until_repair,
         "switchRestarts": serialize_restarts(summary.switch_restarts),
         "explanation": summary.explanation.as_dict() if summary.explanation is not None else None,
         "story": [{"at": at, "what": message} for at, message in summary.story],

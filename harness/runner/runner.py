@@ -33,6 +33,7 @@ from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.procedures.steps.warnings import receive_warnings
 from harness.runner._rebuild_guard import RebuildGuard
+from harness.runner._split_leaders import describe_withheld_transfer
 from harness.runner._suspension_guard import SuspensionGuard
 from harness.runner.client_port_guard import ClientPortGuard
 from harness.runner.election_timers import TimerOverride
@@ -250,6 +251,7 @@ class Runner:
             self._restore_rollout_pause()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
                 self._move_leaders_for_clients()
+                self._warn_if_leaders_are_split()
             self._timers.restore()
             raise
         self._timers.restore()
@@ -271,6 +273,11 @@ class Runner:
             self._report_warning(f"failed to move a leader that the clients may be unable to use: {error}")
         except OvnswapError:
             pass  # This must not replace the error that stopped the run.
+
+    def _warn_if_leaders_are_split(self) -> None:
+        with suppress(OvnswapError):  # This must not replace the error that stopped the run.
+            if warning := describe_withheld_transfer(self._executor.view()):
+                self._report_warning(warning)
 
     def _restore_rollout_pause(self) -> None:
         """Pause the rollout again if another client resumed it while it was supposed to stay paused.

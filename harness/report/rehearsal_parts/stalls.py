@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import textwrap
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.case import Case
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worst_stalls import Stall
 from harness.report.rehearsal_parts.brief import WIDTH, Remark
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
 
 LONG_STALL_MARGIN = 30.0
 """The seconds by which a stall with a fault may exceed that of an idle cluster before the report warns about it."""
-STALL_EFFECT = "new pods wait for a network while writes stall"
+STALL_EFFECT = "new pods wait for a network while writes stall; running pods keep theirs"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,17 +62,38 @@ def format_stall(stall: Stall) -> str:
     return f"{stall.seconds:,.0f} s"
 
 
+def describe_step(rehearsal: Rehearsal, hit: PlannedFault) -> str:
+    """Return the number of the step at which ``hit`` was injected, and its title if that is known."""
+    title = rehearsal.step_titles.get(hit.step)
+    return f"step {hit.step} ({clean(title)})" if title else f"step {hit.step}"
+
+
+def describe_exempt_runs(rehearsal: Rehearsal) -> str:
+    """Return a line that names the faults of the exempt runs, or "" if there are none."""
+    counts: Counter[str] = Counter()
+    for failure in rehearsal.tally.attributed_failures:
+        counts.update(failure.fault_counts)
+    if not counts:
+        return ""
+    runs = count_noun(rehearsal.tally.exempt_runs, "exempt run")
+    return f"risk: the fault alone broke the cluster in {runs}: {', '.join(sorted(counts))}"
+
+
 def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator[str]:
     """Yield a heading and the worst stalls, each with its faults and the command that ``replay`` returns for it."""
     rows = list_stall_rows(rehearsal)
     width = max(len(format_stall(row.stall)) for row in rows)
     indent = " " * (width + 4)
-    yield f"stalls: {STALL_EFFECT}; the longest in the lab:"
+    yield f"stalls: {STALL_EFFECT}"
+    if rehearsal.tally.exempt_runs:
+        yield "  the longest in the lab, not counting the exempt runs:"
+    else:
+        yield "  the longest in the lab:"
     for row in rows:
-        suffix = f" (same fault on an idle cluster: {format_stall(row.idle)})" if row.idle is not None else ""
+        suffix = f" ({format_stall(row.idle)} if no change is in progress)" if row.idle is not None else ""
         yield f"  {format_stall(row.stall):>{width}}  {row.condition}{suffix}"
         for hit in row.stall.case.hits:
-            fault = f"{hit.trouble} at step {hit.step}: {catalogue.get_fault(hit.trouble).words}"
+            fault = f"{hit.trouble} at {describe_step(rehearsal, hit)}: {catalogue.get_fault(hit.trouble).words}"
             yield from textwrap.wrap(fault, WIDTH, initial_indent=indent, subsequent_indent=indent)
         if row.stall.case.hits:
             yield f"{indent}replay: {replay(row.stall.case)}"
@@ -115,4 +139,6 @@ def format_run_stalls(summary: RunSummary) -> str:
     line = f"stalls: writes stopped for up to {nb:,.0f} s in nb and {sb:,.0f} s in sb"
     if summary.ends_without_quorum:
         return f"{line}; quorum does not return without a repair"
+    if summary.stalls_until_repair:
+        return f"{line}; without the lab's help, the stall lasts until repair"
     return line

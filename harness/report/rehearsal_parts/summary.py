@@ -8,7 +8,7 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_parts.results import describe_fault, describe_hit
-from harness.report.rehearsal_parts.stalls import STALL_EFFECT, StallRow, format_stall, list_stall_rows
+from harness.report.rehearsal_parts.stalls import STALL_EFFECT, StallRow, describe_step, format_stall, list_stall_rows
 from harness.report.rehearsal_text import replay_command, stall_replay_command
 from harness.report.wording import format_violation
 from harness.util.quoting import clean
@@ -24,11 +24,13 @@ def build_summary_sections(rehearsal: Rehearsal) -> Iterator[PageSection]:
 def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
     rows = list_stall_rows(rehearsal)
     note = f"{STALL_EFFECT.capitalize()}. These times are from the lab, and real pods can take longer to restart."
+    if rehearsal.tally.exempt_runs:
+        note += " They do not count the exempt runs below."
     if rehearsal.backend != "sim":
-        note += " The times without a fault and on the idle cluster are simulated."
-    headings = ("case", "longest wait", "same fault on an idle cluster", "fault")
+        note += " The times without a fault and without a change in progress are simulated."
+    headings = ("case", "longest wait", "same fault if no change is in progress", "fault", "injected at")
     long_rows = frozenset(index for index, row in enumerate(rows) if row.is_long)
-    table = Table("", headings, tuple(map(_format_cells, rows)), long_rows, note)
+    table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), long_rows, note)
     commands = tuple(
         (f"Replay the run {row.condition}", stall_replay_command(rehearsal, row.stall.case))
         for row in rows
@@ -37,12 +39,15 @@ def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
     return PageSection("How long new pods may wait for a network", tables=(table,), commands=commands)
 
 
-def _format_cells(row: StallRow) -> tuple[str, ...]:
+def _format_cells(rehearsal: Rehearsal, row: StallRow) -> tuple[str, ...]:
     wait = format_stall(row.stall)
     if row.stall.needs_repair:
         wait += f" (the lab ended it after {row.stall.seconds:,.0f} s)"
     idle = "-" if row.idle is None else format_stall(row.idle)
-    return row.condition, wait, idle, "; ".join(map(describe_hit, row.stall.case.hits)) or "-"
+    hits = row.stall.case.hits
+    faults = "; ".join(map(describe_hit, hits))
+    steps = "; ".join(describe_step(rehearsal, hit) for hit in hits)
+    return row.condition, wait, idle, faults or "-", steps or "-"
 
 
 def _build_exempt_section(rehearsal: Rehearsal) -> PageSection:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from dataclasses import replace
 from pathlib import Path
@@ -20,6 +21,7 @@ from harness.rehearsal.replay import ImpactEvent, add_impact_events
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.worst_stalls import Stall
 from harness.report.page import render
+from harness.report.rehearsal_parts.stalls import format_run_stalls
 from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehearsal_lines
 from harness.util.tagged_text import find_tag
 from tests.support.cli import ovnswap
@@ -74,6 +76,28 @@ def test_stall_that_needs_repair_is_worse_than_longer_stall_that_ends() -> None:
     worst = rehearsal_data(rehearsal)["stalls"]["withFault"]
     assert (worst["seconds"], worst["needsRepair"], worst["isLong"]) == (20.0, True, True)
     assert "until repair" in "\n".join(rehearsal_lines(rehearsal, details=False))
+
+
+def test_stall_that_lab_ended_needs_repair_although_quorum_remained() -> None:
+    split = faulty_run("15:before:node-loss@ams-1", stalls=(6.0, 65.0), stalls_until_repair=True)
+    worst = rehearsal_data(build_rehearsal((split, NODE_LOSS)))["stalls"]["withFault"]
+    assert (worst["seconds"], worst["needsRepair"]) == (65.0, True)
+    for run, is_lasting in ((split, True), (NODE_LOSS, False)):
+        text = "\n".join(rehearsal_lines(build_rehearsal((run,)), details=False))
+        page = Reader(render(build_page((run,)))).text
+        assert ["until repair" in output for output in (text, page, format_run_stalls(run))] == [is_lasting] * 3
+
+
+def test_text_and_page_name_step_of_fault() -> None:
+    titles = {9: "wait for a pod on ams-4"}
+    text = "\n".join(rehearsal_lines(build_rehearsal((NODE_LOSS,), step_titles=titles), details=False))
+    assert titles[9] in text
+    assert titles[9] in build_page((NODE_LOSS,), step_titles=titles).highlights[0].tables[0].rows[1][-1]
+
+
+def test_banner_names_faults_of_exempt_runs_only_if_there_are_any() -> None:
+    assert "wipe" in labeled("\n".join(build_page(RUNS).conclusion), "risk")[0]
+    assert not labeled("\n".join(build_page((NODE_LOSS,)).conclusion), "risk")
 
 
 def test_page_has_stalls_and_exempt_runs_before_cluster_facts() -> None:
@@ -157,6 +181,7 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
     assert stalls["withFault"]["idleCluster"]["seconds"] > stalls["withoutFault"]["seconds"]
     assert report["exposure"]["podRestarts"] == 2
     page, text = Reader((tmp_path / "report.html").read_text()).text, (tmp_path / "report.txt").read_text()
+    assert re.search(r"node-loss at step \d+ \(\w", text)
     printed = [line.strip().removeprefix("replay: ") for line in text.splitlines() if "  replay: " in line]
     assert printed == [stalls["withFault"]["replay"], stalls["withOtherActor"]["replay"]]
 
