@@ -10,6 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Mem
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
+from harness.cluster.transfer_risk import is_transfer_safe
 from harness.procedures.advice_tags import (
     request_output,
 )
@@ -429,11 +430,17 @@ def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     node, host = leaders[database]
     command = f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership"
     led = " and ".join(f"{db} on {name}" for db, (name, _) in leaders.items())
+    caution = ""
+    if not is_transfer_safe(view, (host,)):
+        caution = (
+            "restore the failed member if there is one, because Kube-OVN may restart a former leader, "
+            "and nb and sb would have no quorum until it is back; otherwise "
+        )
     yield Observation(
         f"no ovn-northd can reach the leaders of both databases: {led}",
         "no pod lists both leaders in its NODE_IPS, "
         "so changes do not propagate from nb to sb and new pods get no network",
-        f"transfer leadership, and repeat if {view.name_at(host)} is elected again: "
+        f"{caution}transfer leadership, and repeat if {view.name_at(host)} is elected again: "
         f"{advice_commands.in_pod(view, node, command)}",
         evidence=tuple(f"{pod.name}: NODE_IPS={pod.env['NODE_IPS']}" for pod in pods),
         databases=(database.value,),

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from harness.procedures.diagnosis.conditions import majority
 from tests.support.cli import ovnswap
-from tests.support.diagnosis_cases import POSITIVE_CASES
+from tests.support.diagnosis_cases import POSITIVE_CASES, THREE, with_pod_node_ips
+from tests.support.messages import mentions
 from tests.support.paths import TRANSCRIPTS_DIR
+from tests.support.views import B, healthy
 
 PAGE = TRANSCRIPTS_DIR / "page"
 
@@ -24,3 +28,12 @@ def test_advice_for_missing_northd_transfers_leader_that_fewer_pods_have_in_node
     assert finding.databases == ("sb",)
     assert finding.todo.endswith("ovnsb_db.ctl cluster/failure-test transfer-leadership")
     assert "kube-ovn-control-plane3" in finding.todo, "the advice names the node that must not become the leader"
+
+
+@pytest.mark.parametrize("has_failed_member", [True, False])
+def test_advice_for_missing_northd_warns_only_if_transfer_can_cost_quorum(has_failed_member: bool) -> None:
+    cluster = with_pod_node_ips(healthy(3), THREE[:21], THREE[:21], THREE[11:])
+    if has_failed_member:
+        cluster.kill(B)
+    (finding,) = majority.detect_missing_northd.detect(cluster.view())
+    assert mentions(finding.todo, "quorum") is has_failed_member
