@@ -19,10 +19,12 @@ from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis.unread_copies import give_up_copy
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
+from harness.util.phrases import join_names
 from harness.util.quoting import word
 from harness.util.tagged_text import find_tag
 
 RECONCILE_ADVICE = "update NODE_IPS, the node labels and the replica count to match the Raft members"
+CLIENT_ADVICE = "set OVN_DB_IPS of {} to the addresses of the Raft members"
 
 
 class DirectFixes:
@@ -138,7 +140,12 @@ class DirectFixes:
             if not commands or worst_stall not in ("", stall):
                 return ask_for_files(view, doubtful.unread)
             stall = worst_stall
-        return Remedy(RECONCILE_ADVICE + stall, commands)
+        return Remedy(self._describe_reconciliation(commands) + stall, commands)
+
+    def _describe_reconciliation(self, commands: tuple[str, ...]) -> str:
+        """Return the sentence above ``commands``. It names the clients if the commands change nothing else."""
+        clients = node_lists.find_updated_clients(self._view, commands)
+        return CLIENT_ADVICE.format(join_names(clients)) if clients else RECONCILE_ADVICE
 
     def _compare_files_before_unlabeling(self) -> Remedy | None:
         """Return the fix that reads the files of a former member before it loses its label, or None if there is none.

@@ -277,6 +277,13 @@ def advise_reconciliation(
     return commands, describe_stall(view, selected, lost)
 
 
+def find_updated_clients(view: ClusterView, commands: tuple[str, ...]) -> list[str]:
+    """Return the clients whose OVN_DB_IPS the reconcile ``commands`` set, or [] if they also change anything else."""
+    steps = [step for step, _ in reconcile_steps(view) if set(format_commands(view, step)) <= set(commands)]
+    clients = [step.workload for step in steps if isinstance(step, SetEnv) and not starts_rollout(step)]
+    return clients if len(clients) == len(steps) else []
+
+
 def _select_safe_steps(view: ClusterView, *, begun: bool, lost: frozenset[str]) -> list[tuple[Step, frozenset[str]]]:
     """Return the :func:`reconcile_steps` that may run in the cluster's current state."""
     steps = list(reconcile_steps(view))

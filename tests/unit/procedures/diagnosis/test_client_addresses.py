@@ -8,7 +8,7 @@ import pytest
 
 from harness.cluster import ClusterView, Database, Fact
 from harness.cluster.run_record import DONE, RunRecord
-from harness.procedures import diagnosis, guarded
+from harness.procedures import diagnosis, guarded, remedies
 from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
 from tests.support.views import healthy, names_of
 
@@ -45,3 +45,14 @@ def test_single_address_is_not_mistaken_for_service_if_run_has_removed_it() -> N
     view = healthy(3).set_env(CONTROLLER, "OVN_DB_IPS", "10.0.0.7").view()
     assert not is_reported(view)
     assert is_reported(replace(view, runs=(RunRecord("1", "remove", "old", state=DONE, node_address="10.0.0.7"),)))
+
+
+@pytest.mark.parametrize("has_wrong_replicas", [False, True])
+def test_advice_describes_only_what_its_commands_change(has_wrong_replicas: bool) -> None:
+    cluster = healthy(3).set_env(CONTROLLER, "OVN_DB_IPS", "172.18.0.4,172.18.0.5")
+    if has_wrong_replicas:
+        cluster.put_workload("ovn-central", replicas=4)
+    (finding,) = [check for check in remedies.diagnose(cluster.view()) if check.id == CLIENT_CANNOT_CONNECT]
+    assert any(CONTROLLER in line and "OVN_DB_IPS=" in line for line in finding.commands)
+    assert finding.todo.startswith(remedies.RECONCILE_ADVICE) == has_wrong_replicas
+    assert (f"OVN_DB_IPS of {CONTROLLER}" in finding.todo) != has_wrong_replicas
