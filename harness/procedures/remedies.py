@@ -103,14 +103,18 @@ def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileI
 
 
 def _prefer_requested_command(check: Check, request: PlanRequest) -> Check:
-    """If ``check`` suggests another plan only to compare the files of the requested node, suggest ``request`` instead.
+    """If ``check`` suggests another plan only to compare the files of a node, suggest ``request`` instead.
 
     The requested command also compares those files, and the other plan may be refused.
     """
     comparison = find_tag(check.todo, FileComparison)
-    if comparison is None or comparison.node != (request.spare or request.node):
+    if comparison is None:
         return check
-    if request.verb not in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR, PlanVerb.READDRESS):
+    has_joining_node = request.verb in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR, PlanVerb.READDRESS)
+    is_joining_node = has_joining_node and comparison.node == (request.spare or request.node)
+    # Each membership change reads the files of every node that this finding can name.
+    reads_holders = check.id == "second-cluster" and (has_joining_node or request.verb == PlanVerb.REMOVE)
+    if not (is_joining_node or reads_holders):
         return check
     return replace(check, todo=replace(comparison, arguments=request.quoted_arguments).format())
 

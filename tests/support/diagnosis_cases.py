@@ -28,6 +28,7 @@ from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.status_precedence import RESTARTED_EMPTY
 from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.procedures.diagnosis.unread_copies import give_up_copy
 from tests.support.views import Cluster, central_pod, healthy, names_of, server_id
 
 A, B, C, D, E = names_of(5)
@@ -182,6 +183,11 @@ def kicked(cluster: Cluster, name: str) -> Cluster:
         raft.remove(cluster.address(name))
         raft.elect()
     return cluster.put_pod(cluster.pod_on(name).name, ready=False, ready_since=None, restarts=7, reason="Error")
+
+
+def give_up_files(view: ClusterView, name: str) -> ClusterView:
+    """Return ``view`` for an operator who has given up the unread files on the node ``name``."""
+    return replace(view, accepted=(give_up_copy(name),))
 
 
 def moved(cluster: Cluster, name: str, address: str) -> Cluster:
@@ -430,7 +436,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "disk-full": lambda: situation(healthy(3).tell(NB, C, storage=FULL)),
     "damaged-file": lambda: situation(with_nb_down(healthy(3), C)),
     "dropped-database": lambda: (errors(healthy(3).view(), NB, "unknown cluster", C), {}),
-    "one-database-only": lambda: situation(healthy(3).half_removed(C)),
+    "one-database-only": lambda: (give_up_files(healthy(3).half_removed(C).view(), C), {}),
     "closed-node": lambda: situation(cordoned(healthy(3), C)),
     "pending-addition": lambda: situation(adding(healthy(3, 1), "172.18.0.6")),
     "tls-rotation": lambda: situation(secure(healthy(3), "4984")),
@@ -443,7 +449,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "dead-and-drained": lambda: situation(drained(healthy(3), C)),
     "node-silent": with_stopped_kubelet,
     "no-pod": lambda: situation(evicted(healthy(3), C)),
-    "kicked-server": lambda: situation(kicked(healthy(3), C)),
+    "kicked-server": lambda: (give_up_files(kicked(healthy(3), C).view(), C), {}),
     "starts-anew": lambda: (errors(healthy(3).view(), NB, f"{RESTARTED_EMPTY} (term 1)", C), {}),
     "ALIVE": lambda: situation(healthy(3).kill(C)),
     "nb-leader-not-listed": lambda: situation(without_nb_leader(healthy(3), variable_is_set=True)),
@@ -563,7 +569,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "nb-leader-not-listed": (lambda: situation(without_nb_leader(healthy(3), variable_is_set=False)), "ALIVE"),
     "not-in-node-ips": (
         lambda: situation(with_stray_pod(healthy(3, 1)).set_env("ovn-central", "NODE_IPS", f"{THREE},172.18.0.6")),
-        "kicked-server",
+        "second-cluster",
     ),
     "no-connection": (lambda: situation(with_one_way_link(healthy(3))), ""),
     "no-northd": (lambda: situation(with_pod_node_ips(healthy(3), THREE[:21], THREE, THREE[11:])), ""),

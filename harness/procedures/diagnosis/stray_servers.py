@@ -249,18 +249,13 @@ def _has_failed_to_join(view: ClusterView, node: Node, pod: Pod) -> bool:
 def suspect_databases(view: ClusterView, files: Files) -> tuple[Database, ...]:
     """Return the databases whose responding servers may form a new cluster that was bootstrapped on an empty disk.
 
-    One possible holder that is down is enough, because no command can read its files. ``apply`` reads the files of a
-    running node before it changes the cluster. Running nodes therefore count only if they are at least as many as the
-    members, so that an ordinary kicked server gets its own finding.
+    One possible holder is enough, because such a cluster can have any size.
     """
-    suspect = []
-    for database in DATABASES:
-        inside = set(health.member_hosts(view, database))
-        holders = find_possible_holders(view, database, files) if inside else []
-        has_unreadable_holder = any(not node.ready for node in holders)
-        if has_unreadable_holder or (holders and len(holders) >= len(inside)):
-            suspect.append(database)
-    return tuple(suspect)
+    return tuple(
+        database
+        for database in DATABASES
+        if health.member_hosts(view, database) and find_possible_holders(view, database, files)
+    )
 
 
 def find_possible_holders(view: ClusterView, database: Database, files: Files) -> list[Node]:
@@ -270,7 +265,7 @@ def find_possible_holders(view: ClusterView, database: Database, files: Files) -
     LAST-COPY condition.
     """
     unread = (node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name)))
-    return [node for node in unread if node.ready or not unread_copies.is_ruled_out(view, database, node)]
+    return [node for node in unread if not unread_copies.is_ruled_out(view, database, node)]
 
 
 def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
@@ -281,7 +276,14 @@ def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) ->
         [candidate for candidate in files.copies if candidate.name == database.file],
     )
     is_same = authority is not None and any(copy.cluster_id == authority[1].cluster_id for copy in read)
-    return not files.may_have(database) or is_same or bool(read and read[0].members and view.leader(database))
+    if not files.may_have(database) or is_same:
+        return True
+    if not read:
+        return False
+    if read[0].members:
+        return view.leader(database) is not None  # LAST-COPY compares the file only with a leader.
+    # A server that has never joined has a file without any entries.
+    return read[0].index == 0 and all(problem.name != database.file for problem in files.problems)
 
 
 def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
@@ -300,16 +302,31 @@ def missing_members(view: ClusterView, database: Database) -> tuple[Node, ...]:
     left = [host for host in view.node_ips if view.node_at(host) is None and host not in inside]
     moved = [node for node in _unready_non_members(view) if node.address not in view.node_ips][: len(left)]
     missing = (*non_member_nodes(view), *partial_members, *moved)
-    down = _find_down_non_members(view)
+    unresponsive = _find_unresponsive_non_members(view)
     deleted = [Node(host, host, ready=False) for host in left[len(moved) :] if _is_listed_by_client(view, host)]
-    return (*missing, *(node for node in down if node not in missing), *deleted)
+    missing += tuple(node for node in unresponsive if node not in missing)
+    return (*(node for node in missing if not _is_unused(view, node)), *deleted)
 
 
-def _find_down_non_members(view: ClusterView) -> list[Node]:
-    """Return the nodes in NODE_IPS that are down and are not members of either database."""
+def _is_unused(view: ClusterView, node: Node) -> bool:
+    """Check whether the running ``node`` is only named by a stale server ID, or by a mistake in NODE_IPS."""
+    if not node.ready or node in view.labelled() or view.central_pod(node.name) is not None:
+        return False
+    if node.address not in view.node_ips:
+        return True
+    knows_configuration = view.knows(Fact.CLIENTS) and view.knows(Fact.NODES) and view.knows(Fact.LABELLED)
+    return knows_configuration and not _is_listed_by_client(view, node.address)
+
+
+def _find_unresponsive_non_members(view: ClusterView) -> list[Node]:
+    """Return the nodes in NODE_IPS that are not members of either database, and are down or have no known server."""
     members = health.all_member_hosts(view)
-    listed = (node for node in view.nodes if node.address in view.node_ips)
-    return [node for node in listed if not node.ready and node.address not in members] if members else []
+    if not members:
+        return []
+    outside = [node for node in view.nodes if node.address in view.node_ips and node.address not in members]
+    queried = {name for database in DATABASES for name, _ in view.statuses(database)}
+    joining = {joiner.host for database in DATABASES for joiner in find_joining_servers(view, database)}
+    return [node for node in outside if not node.ready or (node.name not in queried and node.address not in joining)]
 
 
 def _is_listed_by_client(view: ClusterView, host: str) -> bool:

@@ -7,6 +7,7 @@ from which the node was kicked, whatever its size. Only evidence or the operator
 from __future__ import annotations
 
 from harness.cluster import CENTRAL, ClusterView, Database, Node, health
+from harness.cluster.addresses import split_list
 from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import DONE, NO_EFFECT, PREPARED, RunRecord, unfinished
@@ -22,12 +23,12 @@ def give_up_copy(node: str) -> Acceptance:
 
 
 def is_ruled_out(view: ClusterView, database: Database, node: Node) -> bool:
-    """Return whether ``database`` can do without the files on ``node``, which is down and is not a member."""
+    """Return whether ``database`` can do without the files on ``node``, which is not a member."""
     if give_up_copy(node.name) in view.accepted:
         return True
-    return (
-        _is_explained_by_run(view, node) or _is_changed_by_unrecorded_plan(view) or _was_outlived(view, database, node)
-    )
+    if _is_changed_by_unrecorded_plan(view) and not _should_have_joined(view, node):
+        return True
+    return _is_explained_by_run(view, node) or _was_outlived(view, database, node)
 
 
 def _is_explained_by_run(view: ClusterView, node: Node) -> bool:
@@ -60,6 +61,16 @@ def _is_changed_by_unrecorded_plan(view: ClusterView) -> bool:
     """
     central = view.workload(CENTRAL)
     return central is not None and has_temporary_min_ready(central) and unfinished(view.runs) is None
+
+
+def _should_have_joined(view: ClusterView, node: Node) -> bool:
+    """Check whether ``node`` is configured as a member and has run its servers. No step of a plan explains that."""
+    pod = view.central_pod(node.name)
+    if pod is None or not node.ready or node not in view.labelled() or node.address not in view.node_ips:
+        return False
+    if "NODE_IPS" in pod.env and node.address not in split_list(pod.env["NODE_IPS"]):
+        return False  # The first pod of a new node has the old list, and exits before it starts any server.
+    return pod.ready or pod.restarts > 0
 
 
 def _was_outlived(view: ClusterView, database: Database, node: Node) -> bool:

@@ -85,6 +85,8 @@ INLINE_OUTPUT_REQUEST = re.compile(r"add the output of(?: this command[^:]*)?: (
 """Matches an error that asks for the output of a command."""
 NODE_SCRIPT = re.compile(r"for n in ([^;]+); do ovnswap collect --node-files \| ssh \$n sudo sh -s (\S+); done")
 """Matches the command that runs node-files.sh on several nodes."""
+COLLECT_AGAIN = "if a node does not respond, collect the input again"
+"""The advice for a node on which node-files.sh cannot run."""
 DATA_CHOICE = re.compile(r"decide which data to keep.* with the copy on (?P<node>\S+): (?P<command>ovnswap .*)")
 """Matches advice that leaves the choice between the running cluster and another copy to the operator."""
 MISSING_DATA = re.compile(r"\. If nb lacks [^,]*, (?P<node>\S+) may have the only copy[^:]*: (?P<command>ovnswap .*)")
@@ -235,6 +237,12 @@ class AdviceFollower:
                     text.write(f"$ {line}\n{self.capture(line)}")
             result = self.environment.run_cli(*arguments, str(self.text))
         if arguments == ("status",) and commands:
+            script = NODE_SCRIPT.fullmatch(commands[-1])
+            if script and self.is_any_machine_down(script[1]) and COLLECT_AGAIN in " ".join(result.out.split()):
+                self.note("cannot reach a node, and collects the input again")
+                self.environment.lab.sleep(WAIT_SECONDS)
+                self.paste()
+                return self.read(*arguments)
             raise Stuck("repeated-request", (result.out + result.err).partition("\n\n")[0])
         return result
 

@@ -96,6 +96,7 @@ def test_member_with_restarting_pod_is_not_kicked_as_dead(verb: str) -> None:
 def test_removal_does_not_wait_for_pod_of_manually_kicked_member() -> None:
     """After the documented kicks, the pod is unready without any restarts, like one that is still starting."""
     with closing(SimulatedExecutor(ClusterSpec(members=4))) as lab:
+        lab.sleep(300)  # Pods that have long been Ready show that the kicked member does not have the only copy.
         for database in DATABASES:
             pair = lab.view().leader(database)
             node = lab.view().node(LAST)

@@ -23,8 +23,9 @@ from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice.remedy import CopyRecovery, FileComparison, UnreadCopies
 from harness.procedures.advice_tags import (
     Advice,
+    request_output,
 )
-from harness.procedures.diagnosis import advice_commands, stray_servers
+from harness.procedures.diagnosis import advice_commands, stray_servers, unread_copies
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed, report_host
@@ -35,6 +36,7 @@ from harness.procedures.diagnosis.stray_servers import (
     is_partitioned,
     is_stuck,
 )
+from harness.procedures.recover_errors import format_node_script
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import word
@@ -284,11 +286,26 @@ def _advise_on_possible_second_cluster(
     if commands and any(pod.ready for pod in pods):
         todo = "do not delete any database files, and add the output of these commands to the input"
         return todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
-    comparison = _suggest_file_comparison(view, (reachable or outside)[0])
+    return _advise_on_running_holders(view, files, reachable, commands)
+
+
+def _advise_on_running_holders(
+    view: ClusterView, files: Files, reachable: list[str], commands: tuple[str, ...]
+) -> tuple[str, tuple[str, ...]]:
+    """Return the advice to read the files on ``reachable``, or to give them up. ``commands`` print cluster IDs."""
+    options = " ".join(unread_copies.give_up_copy(name).option for name in reachable)
+    give_up = f"; or, to give up the data on {join_names(reachable)}, add {options} to your command"
+    uninspected = [name for name in reachable if name not in files or not files[name].is_inspected]
+    if view.from_input and uninspected:
+        # A node that has just gone down still appears Ready.
+        hint = "if a node does not respond, collect the input again in a minute"
+        warning = f" ({hint}), and do not delete any database files"
+        return request_output(warning + give_up), (format_node_script(view, uninspected),)
+    comparison = replace(_suggest_file_comparison(view, reachable[0]), after=give_up)
     if commands:
         # A first member that elects itself keeps its cluster ID.
         manual_check = "To check manually, compare the cluster IDs of the files (equal IDs do not rule out a split)"
-        comparison = replace(comparison, after=f". {manual_check}")
+        comparison = replace(comparison, after=f"{give_up}. {manual_check}")
     return comparison.format(), commands
 
 

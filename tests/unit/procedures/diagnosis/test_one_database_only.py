@@ -8,6 +8,7 @@ from harness.cluster import Database
 from harness.procedures import guarded
 from harness.procedures.planning.validation import check_quorum_forecast
 from harness.procedures.remedies import diagnose
+from tests.support.diagnosis_cases import give_up_files
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
 
@@ -16,7 +17,7 @@ ID = "one-database-only"
 
 
 def test_member_of_sb_only_is_reported_with_repair_advice() -> None:
-    view = healthy(3).half_removed(C).view()
+    view = give_up_files(healthy(3).half_removed(C).view(), C)
     (finding,) = [check for check in diagnose(view) if check.id == ID]
     assert finding.verdict == "refused"
     assert mentions(finding.seen, C)
@@ -38,13 +39,13 @@ def test_members_of_both_databases_cause_no_finding() -> None:
 
 def test_advice_for_member_missing_from_node_ips_offers_to_restore_or_remove_it() -> None:
     cluster = healthy(3).half_removed(C).set_env("ovn-central", "NODE_IPS", "172.18.0.3,172.18.0.4")
-    (finding,) = [check for check in diagnose(cluster.view()) if check.id == ID]
+    (finding,) = [check for check in diagnose(give_up_files(cluster.view(), C)) if check.id == ID]
     assert "172.18.0.5" in finding.commands[0]
     assert finding.todo.endswith(f": ovnswap plan remove {C} --accept-stall")
 
 
 def test_member_of_one_database_blocks_changes_to_other_nodes() -> None:
-    view = healthy(5, 1).half_removed(C).view()
+    view = give_up_files(healthy(5, 1).half_removed(C).view(), C)
     for plan in (guarded.remove(view, B), guarded.add(view, names_of(6)[5]), guarded.replace(view, B, names_of(6)[5])):
         assert ID in {check.id for check in plan.refusals}
     assert ID not in {check.id for check in guarded.remove(view, C).refusals}

@@ -14,6 +14,7 @@ from harness.procedures import request, steps
 from harness.procedures.advice_tags import Advice, InlineCommand, OutputRequest
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
+from harness.procedures.recover_errors import format_node_script
 from harness.procedures.remedies import RemedyFinder, diagnose
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
@@ -342,11 +343,11 @@ def test_keeping_new_cluster_is_offered_only_if_no_reachable_node_may_have_data(
     statuses = server_status("ant", NB, "e1234567", ("ant",)) + server_status("ant", SB, "f1234567", ("ant",))
     view = read_cluster([Text("input", pod_table() + statuses)], partly=True).view
     view = replace(view, nodes=tuple(replace(node, ready=node.name not in down) for node in view.nodes))
-    advice = [check.todo for check in diagnose(view) if check.id == "second-cluster"]
-    assert advice
-    for todo in advice:
-        assert ("--copy ant" in todo) == (down == {"bee", "cat"})
-        assert all(f"apply repair {node}" in todo for node in {"bee", "cat"} - down)
+    findings = [check for check in diagnose(view) if check.id == "second-cluster"]
+    assert findings
+    for finding in findings:
+        assert ("--copy ant" in finding.todo) == (down == {"bee", "cat"})
+        assert all(format_node_script(view, [node]) in finding.commands for node in {"bee", "cat"} - down)
 
 
 def test_recover_restarts_member_that_pasted_node_ips_excludes() -> None:

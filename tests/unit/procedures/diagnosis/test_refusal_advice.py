@@ -11,7 +11,7 @@ import pytest
 from harness.cluster import CENTRAL
 from harness.procedures import guarded
 from harness.procedures.repair import repair
-from tests.support.diagnosis_cases import kicked, with_tls
+from tests.support.diagnosis_cases import give_up_files, kicked, with_tls
 from tests.support.views import A, B, C, D, healthy
 
 
@@ -55,7 +55,7 @@ def test_deleting_stale_node_removes_address_refusal():
 @pytest.mark.parametrize(
     ("release", "build_cluster", "build_plan"),
     [
-        ("v1.12.11", lambda: tls_cluster(kicked(healthy(3), A)), lambda view: repair(view, A)),
+        ("v1.12.11", lambda: tls_cluster(kicked(healthy(3), A)), lambda view: repair(give_up_files(view, A), A)),
         ("v1.10.3", lambda: healthy(3, 1).kubernetes(1, 24), lambda view: guarded.replace(view, C, D)),
     ],
     ids=["no TLS keys", "kicked pod stays Ready"],
@@ -67,6 +67,6 @@ def test_upgrade_to_suggested_release_removes_version_refusal(release, build_clu
 
 
 def test_replacement_is_allowed_if_version_refuses_repair():
-    view = tls_cluster(kicked(healthy(3, 1), A)).kube_ovn("v1.12.11").view()
+    view = give_up_files(tls_cluster(kicked(healthy(3, 1), A)).kube_ovn("v1.12.11").view(), A)
     assert "replace this node" in find_advice(repair(view, A), "VERSION")
     assert not guarded.replace(view, A, D).refusals

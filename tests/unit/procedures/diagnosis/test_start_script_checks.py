@@ -10,7 +10,7 @@ from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
 from harness.procedures.repair import repair
-from tests.support.diagnosis_cases import A, C, D, kicked, with_tls
+from tests.support.diagnosis_cases import A, C, D, give_up_files, kicked, with_tls
 from tests.support.views import Cluster, healthy
 
 
@@ -35,7 +35,8 @@ def refusal_ids(plan: Plan) -> list[str]:
 def test_repair_of_first_node_is_refused_if_start_script_omits_tls_keys(
     release: str, node: str, expected: list[str]
 ) -> None:
-    assert refusal_ids(repair(tls_view(with_tls(kicked(healthy(3), node)), release), node)) == expected
+    view = give_up_files(tls_view(with_tls(kicked(healthy(3), node)), release), node)
+    assert refusal_ids(repair(view, node)) == expected
 
 
 @pytest.mark.parametrize(("node", "expected"), [(A, ["VERSION"]), (C, [])])
@@ -45,7 +46,8 @@ def test_recovery_that_adds_first_address_is_refused_if_script_omits_tls_keys(no
 
 
 def test_repair_of_first_node_is_allowed_without_tls() -> None:
-    assert refusal_ids(repair(kicked(healthy(3), A).kube_ovn("v1.12.19").view(), A)) == []
+    view = give_up_files(kicked(healthy(3), A).kube_ovn("v1.12.19").view(), A)
+    assert refusal_ids(repair(view, A)) == []
 
 
 def test_replacement_of_first_node_is_allowed_although_start_script_omits_tls_keys() -> None:

@@ -1,4 +1,4 @@
-"""Which evidence shows that a node that is down does not have the only copy."""
+"""Tests for the evidence that a listed non-member does not have the only copy."""
 
 from __future__ import annotations
 
@@ -6,9 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster import DATABASES, ClusterView
+from harness.cluster import CENTRAL, DATABASES, ClusterView, DatabaseCopy, NodeFiles
 from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, RunRecord
-from harness.procedures import diagnosis
+from harness.procedures import diagnosis, guarded
+from harness.procedures.remedies import build_plan_with_remedies, diagnose
+from harness.procedures.request import PlanRequest
+from tests.support.diagnosis_cases import give_up_files, kicked
 from tests.support.views import Cluster, healthy, names_of
 
 A, B, C, D = names_of(4)
@@ -53,3 +56,50 @@ def test_only_majority_that_stayed_ready_rules_out_node(ready_since: tuple[int, 
     for node, since in zip((A, B), ready_since, strict=True):
         cluster.put_pod(cluster.pod_on(node).name, ready_since=since)
     assert is_suspected(cluster.view()) == expected
+
+
+@pytest.mark.parametrize("members", [3, 4, 5])
+@pytest.mark.parametrize("has_pod", [False, True])
+def test_unread_ready_node_blocks_its_replacement_until_its_copy_is_given_up(members: int, has_pod: bool) -> None:
+    view, spare = kicked(healthy(members, 1), C).view(), names_of(members + 1)[-1]
+    if not has_pod:
+        view = replace(view, pods=tuple(pod for pod in view.pods if pod != view.central_pod(C)))
+    assert {check.id for check in guarded.replace(view, C, spare).refusals} == {"second-cluster"}
+    assert f"--accept-finding file-not-verified:{C}" in diagnose(view)[0].todo
+    assert is_suspected(give_up_files(view, B))
+    assert not guarded.replace(give_up_files(view, C), C, spare).refusals
+
+
+def test_run_explains_only_its_own_ready_node() -> None:
+    view = kicked(healthy(5), C).view()
+    assert not is_suspected(replace(view, runs=(RunRecord("1", "remove", C, effect=KICKED),)))
+    assert is_suspected(replace(view, runs=(RunRecord("1", "remove", B, effect=KICKED),)))
+
+
+@pytest.mark.parametrize(("index", "expected"), [(0, False), (40, True)])
+def test_file_without_members_rules_out_node_only_if_it_has_no_entries(index: int, expected: bool) -> None:
+    copies = tuple(DatabaseCopy(db, db.file, "", "", 0, index, 0, ()) for db in DATABASES)
+    files = {C: NodeFiles(C, tuple(db.file for db in DATABASES), copies)}
+    findings = diagnosis.findings(kicked(healthy(3), C).view(), files)
+    assert ("second-cluster" in {check.id for check in findings}) == expected
+
+
+def test_spare_in_node_ips_may_have_only_copy_only_if_client_lists_it_too() -> None:
+    cluster = healthy(3, 1)
+    addresses = ",".join(map(cluster.address, (A, B, C, D)))
+    assert not is_suspected(cluster.set_env(CENTRAL, "NODE_IPS", addresses).view())
+    assert is_suspected(cluster.set_env("ovs-ovn", "OVN_DB_IPS", addresses).view())
+
+
+@pytest.mark.parametrize("is_departing", [False, True])
+def test_plan_without_record_explains_crashing_node_only_if_it_is_departing(is_departing: bool) -> None:
+    cluster = kicked(healthy(4), C).put_workload(CENTRAL, paused=True, min_ready_seconds=30)
+    if is_departing:
+        cluster.label(C, None)
+    assert is_suspected(cluster.view()) != is_departing
+
+
+def test_refused_plan_suggests_its_own_apply_to_read_files_of_another_node() -> None:
+    plan = build_plan_with_remedies(PlanRequest("guarded", "remove", B), kicked(healthy(5), C).view(), lambda _: None)
+    todo = next(check.todo for check in plan.refusals if check.id == "second-cluster")
+    assert f"ovnswap apply remove {B} " in todo
