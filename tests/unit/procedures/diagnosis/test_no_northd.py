@@ -32,7 +32,7 @@ def test_advice_for_missing_northd_transfers_leader_that_fewer_pods_have_in_node
 
 @pytest.mark.parametrize("has_failed_member", [True, False])
 def test_advice_for_missing_northd_warns_only_if_transfer_can_cost_quorum(has_failed_member: bool) -> None:
-    cluster = with_pod_node_ips(healthy(3), THREE[:21], THREE[:21], THREE[11:])
+    cluster = with_pod_node_ips(healthy(3).kube_ovn("v1.16.2"), THREE[:21], THREE[:21], THREE[11:])
     if has_failed_member:
         cluster.kill(B)
     (finding,) = majority.detect_missing_northd.detect(cluster.view())
