@@ -16,13 +16,14 @@ one of these conditions:
 
 * The cluster was unhealthy at the start, and the fault does the same damage to it without a procedure.
 * The fault wiped or reverted a disk during a recovery, and does the same damage after the recovery has finished.
-* The fault was automation that acted after the change to ovn-central, when only the clients remained to be updated.
-  The procedure passes without that fault.
-* The only problem is that another operator paused the rollout, and no later step pauses or resumes it.
-* The only problem is that automation kicked a member while the procedure's kick was in progress.
+* The fault destroyed data on the member that a recovery bootstraps, before a second member ran. It does the same damage
+  to a cluster of one member that is idle, or that other members join. Every recovery passes through both states.
+* Another operator or automation acted at a time when no later step could notice or undo that. The procedure passes
+  without the fault, and the fault causes each of the run's problems after the procedure has finished.
+* Automation kicked a member during a replacement's kick, and causes each of the run's problems during a plain kick too.
 
 Under each condition, a run that ends without quorum is attributed to the fault only if its control run also ends
-without quorum. The control run for the fault of an operator or automation injects that fault after the last step.
+without quorum.
 
 The idle cluster has as many members as the tested cluster had either before or after the procedure. The smaller size is
 used, unless more members than that were running at injection time. The idle cluster is never smaller than both sizes.
@@ -33,34 +34,38 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
-from contextlib import closing
-from dataclasses import dataclass, replace
+from contextlib import suppress
+from dataclasses import replace
 from itertools import product
 
-from harness.cluster import ClusterView, Database
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor
-from harness.executors.setup_transfers import transfer_for_setup
+from harness.errors import BadInput
 from harness.invariants import Violation
-from harness.procedures.plan import Plan
-from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import AwaitInOrder, ListPods, PauseRollout, ResumeRollout, Step
-from harness.rehearsal import single_run
+from harness.procedures.request import PlanRequest
+from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout
+from harness.rehearsal import _control_cases, single_run
+from harness.rehearsal._control_cases import (
+    create_case_with_plain_joins,
+    create_case_with_plain_kick,
+    create_case_with_rows,
+    create_case_with_split_leaders,
+    list_steps,
+    move_fault_after_last_step,
+)
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
-from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason, violated_invariants
 from harness.util.tagged_text import find_tag, has_tag
 
-READ_ONLY_PLAN = Plan("control", PlanVerb.LOOK, None, None, (ListPods(),), order="nothing is changed")
+READ_ONLY_PLAN = _control_cases.READ_ONLY_PLAN
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
 """The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
@@ -79,6 +84,12 @@ SECONDARY_VIOLATIONS = {"S15": ("S17", "S18", "P14")}
 After a split into two clusters (S15), each cluster lacks rows of the other. The symptom that a client then observes is
 a matter of chance, so a control run with S15 also explains those symptoms.
 """
+_EQUIVALENT_DATA_LOSS = {"S17": ("P14",), "S6": ("S3", "S4")}
+"""The invariants that detect the same loss of data as another invariant, by that invariant's ID.
+
+Lost rows (S17) also violate P14, which is checked only if the cluster starts without quorum. If a server replaces a
+committed entry (S6), the timing determines whether the other checks of the logs (S3, S4) notice that too.
+"""
 
 ControlRun = tuple[FaultContext, RunSummary]
 
@@ -95,7 +106,7 @@ class Controls:
         self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
         """For each (cluster spec, fault name), the control runs that failed or lost quorum, and the pending ones."""
         self._procedure_runs: dict[Case, RunSummary] = {}
-        """The control runs that run the procedure, without the fault or with the fault after the last step."""
+        """The runs without the fault, and the control runs that first bring the cluster into a certain state."""
 
     def attribute_failure(self, summary: RunSummary) -> RunSummary:
         """Return ``summary``, or a copy with the verdict ``LAID`` if the fault, not the procedure, caused the failure.
@@ -113,8 +124,7 @@ class Controls:
         if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
             return ""  # Destroying the last copy of a database always counts against the procedure.
         if catalogue.get_fault(case.hits[0].trouble).hands is not None:
-            reason = self._explain_operator_fault(summary)
-            return "" if reason and self.has_unexplained_quorum_loss(summary) else reason
+            return self._explain_operator_fault(summary)
         return self._explain_node_fault(summary)
 
     def _explain_node_fault(self, summary: RunSummary) -> str:
@@ -124,12 +134,9 @@ class Controls:
         fault = catalogue.get_fault(planned.trouble)
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
         loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
-        if (
-            loses_data_in_recovery
-            and comparable_size(case, context) == 1
-            and not self.has_unexplained_quorum_loss(summary)
-        ):
-            return f"{planned.trouble} hit the disk with the only copy, so only the plan's initial backup remains"
+        hits_only_member = loses_data_in_recovery and _hits_only_member(case, context)
+        if hits_only_member and (reason := self._explain_only_member_fault(summary)):
+            return reason
         if context.role == OUT:
             if (
                 loses_data_in_recovery
@@ -139,6 +146,16 @@ class Controls:
                 return f"{planned.trouble} causes the same failure in the broken cluster without a recovery"
             return ""
         return self._explain_member_fault(summary, loses_data_in_recovery)
+
+    def _explain_only_member_fault(self, summary: RunSummary) -> str:
+        """Return which control run fails like this recovery with a fault on its only member, or "" if none does."""
+        fault, spec = summary.case.hits[0].trouble, _idle_spec(summary.case, summary.moments[0])
+        if _loses_data_like(summary, self._run_once(create_case_with_rows(spec, fault))):
+            return f"{fault} causes the same failure in an idle 1-member cluster"
+        growing = create_case_with_plain_joins(replace(spec, members=summary.case.spec.members), fault)
+        if _loses_data_like(summary, self._run_once(growing)):
+            return f"{fault} causes the same failure in a 1-member cluster that other members join"
+        return ""
 
     def _explain_member_fault(self, summary: RunSummary, loses_data_in_recovery: bool) -> str:
         """Return which control run fails in the same way as this run with a fault on a member, or "" if none does."""
@@ -188,15 +205,16 @@ class Controls:
         )
 
     def _explain_operator_fault(self, summary: RunSummary) -> str:
-        """Return why the procedure cannot prevent the failure that an operator or automation caused, or ""."""
+        """Return which control run fails like this run with the fault of an operator or automation, or ""."""
         fault = summary.case.hits[0].trouble
-        if all(has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons):
-            return f"{fault} kicked a member during another kick, which the procedure cannot prevent"
-        if reason := explain_foreign_pause(summary):
-            return reason
-        # A late fault does not explain the failure of a procedure that also fails without it.
-        if _is_after_membership_change(summary) and not self._run_once(replace(summary.case, hits=())).has_failed:
-            return f"{fault} hit after the membership change and would do the same at any later time"
+        if catalogue.get_fault(fault).hands not in INDEPENDENT_INTERFERENCE:
+            return ""  # The other faults affect the running procedure, so they cannot occur without it.
+        for control_case, state in _list_interference_controls(summary):
+            if not _has_every_problem(self._run_once(control_case), summary):
+                continue
+            # A control run does not explain the failure of a procedure that also fails without the fault.
+            if not self._run_once(replace(summary.case, hits=())).has_failed:
+                return f"{fault} causes the same failure {state}"
         return ""
 
     def _fails_without_procedure(
@@ -216,9 +234,7 @@ class Controls:
 
     def _run_with_late_fault(self, case: Case) -> RunSummary:
         """Return the result of ``case`` with its only fault moved to after the last step."""
-        fault_free = replace(case, hits=())
-        planned = replace(case.hits[0], step=len(_plan_steps(fault_free)), position=Position.AFTER)
-        return self._run_once(replace(fault_free, hits=(planned,)))
+        return self._run_once(move_fault_after_last_step(case))
 
     def _run_once(self, case: Case) -> RunSummary:
         if case not in self._procedure_runs:
@@ -233,7 +249,7 @@ class Controls:
             idle_cluster_case(spec, fault, node, seed=seed, move_leader=moved) for (seed, moved), node in combinations
         ]
         if spec.version_compatibility and spec.members > 1:
-            cases += [_case_with_split_leaders(spec, fault, node) for node in spec.node_names()]
+            cases += [create_case_with_split_leaders(spec, fault, node) for node in spec.node_names()]
         failed, pending = self._cache.setdefault((spec, fault), ([], cases))
         yield from [*failed]
         while pending:
@@ -263,53 +279,56 @@ def _list_leader_comparisons(case: Case, context: FaultContext) -> Iterator[tupl
         yield replace(as_leader, running_members=final_size), "between the old member's stop and its kick"
 
 
-def _is_after_membership_change(summary: RunSummary) -> bool:
-    """Return whether another operator or automation acted at a time when the procedure could no longer prevent it."""
-    planned = summary.case.hits[0]
-    operator_fault = catalogue.get_fault(planned.trouble).hands
-    if operator_fault not in INDEPENDENT_INTERFERENCE:
+def _hits_only_member(case: Case, context: FaultContext) -> bool:
+    """Return whether a recovery's fault hit the member that the plan bootstraps, before a second member ran."""
+    if comparable_size(case, context) != 1:
         return False
-    steps = _plan_steps(replace(summary.case, hits=()))
-    # Another operator's pause is outside the procedure's control from its last resume step onwards.
-    if operator_fault is catalogue.OperatorFault.HOLDS:
-        step_numbers = [number for number, step in enumerate(steps) if isinstance(step, ResumeRollout)]
-    else:  # Other interference is outside the procedure's control after its last health check of ovn-central.
-        step_numbers = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
-    return summary.moments[0].is_after_last_step or planned.step > max(step_numbers, default=len(steps))
+    bootstrapped = {step.node for step in list_steps(case) if isinstance(step, FoundCluster)}
+    return context.role == LEADER or case.hits[0].node in bootstrapped
+
+
+def _list_interference_controls(summary: RunSummary) -> Iterator[tuple[Case, str]]:
+    """Yield the control runs for the fault of an operator or automation, each with a description of its state.
+
+    These faults apply an outdated configuration, which has no effect on the cluster from before the change. The control
+    runs therefore start with the members that the change produces.
+    """
+    case = summary.case
+    if not _has_later_safeguard(summary):
+        yield move_fault_after_last_step(case), "in the idle cluster after the change"
+    if case.wanted.verb == PlanVerb.REPLACE and any(
+        has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons
+    ):
+        with suppress(BadInput):  # There is no control run if the new node cannot join before the kick.
+            yield create_case_with_plain_kick(case), "during a plain kick without the procedure"
+
+
+def _has_later_safeguard(summary: RunSummary) -> bool:
+    """Return whether a step that should have noticed or undone the interference ran after it.
+
+    The procedure is then responsible for the result, even if a control run shows the same damage.
+    """
+    if summary.moments[0].is_after_last_step:
+        return False
+    planned, steps = summary.case.hits[0], list_steps(summary.case)
+    if catalogue.get_fault(planned.trouble).hands is catalogue.OperatorFault.HOLDS:
+        # planned.step counts from 1, so as an index it selects the next step.
+        first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
+        return any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:])
+    health_checks = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
+    return planned.step <= max(health_checks, default=len(steps))
 
 
 def explain_foreign_pause(summary: RunSummary) -> str:
-    """Return an explanation if the run's only problem is a pause that belongs to another operator, or else "".
-
-    The pause belongs to the other operator if no later step pauses or resumes the rollout. A procedure must not undo
-    such a pause.
-    """
-    case = summary.case
-    if summary.verdict is not Verdict.STUCK or len(case.hits) != 1 or len(summary.moments) != 1:
-        return ""
-    planned = case.hits[0]
-    if catalogue.get_fault(planned.trouble).hands is not catalogue.OperatorFault.HOLDS:
-        return ""
-    if not all(has_tag(reason, ProblemKind.LEFT_PAUSED) for reason in summary.reasons):
-        return ""
-    # Find the first step that acts after the fault. That is the fault's own step if the fault is injected before it,
-    # and otherwise the next step. planned.step counts from 1, but the index counts from 0.
-    first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
-    steps = _plan_steps(replace(case, hits=()))
-    if any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:]):
-        return ""
-    return f"{planned.trouble} paused the rollout at a time when the procedure did not control it"
+    """Return why the run's failure is attributed to another operator's pause of the rollout, or "" if it is not."""
+    is_pause = any(catalogue.get_fault(hit.trouble).hands is catalogue.OperatorFault.HOLDS for hit in summary.case.hits)
+    return Controls().attribution_reason(summary) if is_pause else ""
 
 
 def _idle_spec(case: Case, context: FaultContext) -> ClusterSpec:
     """Return the healthy cluster on which the control runs for ``case`` inject the fault."""
     members = comparable_size(case, context)
     return replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=(), leaders=())
-
-
-def _plan_steps(case: Case) -> tuple[Step, ...]:
-    with closing(open_lab(case)) as lab:
-        return build_plan(case.wanted, lab.view(), lab.files).steps
 
 
 def idle_cluster_case(
@@ -319,30 +338,6 @@ def idle_cluster_case(
     faults = (PlannedFault(1, Position.BEFORE, fault_name, node),)
     return Case(
         PlanRequest("control", PlanVerb.LOOK, "", given=READ_ONLY_PLAN), spec, faults, seed=seed, moved=move_leader
-    )
-
-
-@dataclass(frozen=True)
-class _TransferNbLeader(Step):
-    """Transfer the leadership of nb, and leave that of sb where it is."""
-
-    heading = "transfer the leadership of nb"
-
-    def act(self, executor: Executor, view: ClusterView) -> None:
-        if (leader := view.leader(Database.NB)) is not None:
-            transfer_for_setup(executor, Database.NB, leader[0])
-        executor.sleep(executor.timing.election)
-
-
-def _case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> Case:
-    """Return a control run in which different members lead nb and sb.
-
-    Any election can produce this state. If OVN_VERSION_COMPATIBILITY is set, the procedure itself may produce it by
-    transferring the leadership of nb.
-    """
-    plan = replace(READ_ONLY_PLAN, steps=(_TransferNbLeader(), *READ_ONLY_PLAN.steps))
-    return Case(
-        PlanRequest("control", PlanVerb.LOOK, "", given=plan), spec, (PlannedFault(2, Position.BEFORE, fault, node),)
     )
 
 
@@ -390,6 +385,30 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     # The reasons start with the worst damage, which can be a chance consequence of the earliest violation.
     first = min(summary.reasons, key=_find_time) if summary.verdict is Verdict.UNSAFE else summary.reasons[0]
     return any(_is_same_problem(first, reason) for reason in control.reasons)
+
+
+def _loses_data_like(summary: RunSummary, control: RunSummary) -> bool:
+    """Return whether both runs are unsafe, and ``control`` has each violation of ``summary`` or an equivalent one."""
+    if summary.verdict is not Verdict.UNSAFE or control.verdict is not Verdict.UNSAFE:
+        return False
+    if summary.ends_without_quorum and not control.ends_without_quorum:
+        return False
+    violated = set(violated_invariants(control))
+    violated |= {other for invariant in violated for other in _EQUIVALENT_DATA_LOSS.get(invariant, ())}
+    return set(violated_invariants(summary)) <= violated
+
+
+def _has_every_problem(control: RunSummary, summary: RunSummary) -> bool:
+    """Return whether ``control`` fails like ``summary``, and matches each of its reasons instead of only the first."""
+    if not control.has_failed or not is_same_failure(summary, control):
+        return False
+    return all(
+        any(
+            _is_same_problem(reason, other) and find_tag(reason, ProblemKind) is find_tag(other, ProblemKind)
+            for other in control.reasons
+        )
+        for reason in summary.reasons
+    )
 
 
 def _find_time(reason: str) -> float:

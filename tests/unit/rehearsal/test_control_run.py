@@ -9,6 +9,8 @@ import pytest
 from harness.cluster.failure_templates import LOST_ROWS, NO_WRITES_PERIOD
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
+from harness.procedures.mutations import make_step_keys
+from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import receipt, single_run
@@ -162,19 +164,44 @@ def test_control_runs_are_cached_per_fault_and_size() -> None:
 
 @pytest.mark.parametrize("fault", ["auto-kick", "reset", "helm", "reinstall", "template", "foreign-resume"])
 def test_external_automation_is_blamed_only_after_members_have_changed(fault: str) -> None:
-    assert Controls().attribution_reason(summary(f"20:before:{fault}", FaultContext(3))) == ""
+    controls = Controls(FakeControlRunner(""))
+    assert controls.attribution_reason(summary(f"20:before:{fault}", FaultContext(3))) == ""
     for injection_point in ("30:before", "31:after"):
-        reason = Controls().attribution_reason(
-            summary(f"{injection_point}:{fault}", FaultContext(3, is_after_last_step=injection_point == "31:after"))
-        )
-        assert mentions(reason, fault)
+        run = summary(f"{injection_point}:{fault}", FaultContext(3, is_after_last_step=injection_point == "31:after"))
+        assert mentions(controls.attribution_reason(run), fault)
+
+
+@pytest.mark.parametrize("fault", ["auto-kick", "helm", "foreign-pause"])
+def test_late_interference_is_not_exempt_unless_control_run_has_every_problem(fault: str) -> None:
+    run = summary(f"30:before:{fault}", FaultContext(3))
+    assert not Controls(FakeControlRunner("", Verdict.DONE, ())).attribution_reason(run)
+    worse = replace(run, reasons=(*run.reasons, "nb has no leader"))
+    assert not Controls(FakeControlRunner("")).attribution_reason(worse)
+    assert Controls(FakeControlRunner("", reasons=worse.reasons)).attribution_reason(worse)
+
+
+@pytest.mark.parametrize("fault", ["operator-dies", "second-operator"])
+def test_fault_that_needs_running_procedure_is_not_its_own_control_run(fault: str) -> None:
+    run = summary(f"31:after:{fault}", FaultContext(3, is_after_last_step=True))
+    assert not Controls(FakeControlRunner("")).attribution_reason(run)
+
+
+def test_control_run_injects_fault_after_last_step_of_mutated_plan() -> None:
+    mutant = replace(REPLACE, mutation=f"drop {make_step_keys(_build_replacement())[1]}")
+    runner = FakeControlRunner("")
+    Controls(runner).attribution_reason(summary("29:before:helm", FaultContext(3), case=mutant))
+    assert runner.requested[0].hits[0].step == len(_build_replacement().steps) - 1
+
+
+def _build_replacement() -> Plan:
+    return build_plan(REPLACE.wanted, healthy(3, spares=1).view(), lambda _: None)
 
 
 def test_external_pause_is_blamed_only_after_run_has_resumed_rollout() -> None:
-    steps = build_plan(REPLACE.wanted, healthy(3, spares=1).view(), lambda _: None).steps
+    steps = _build_replacement().steps
     released = next(number for number, step in enumerate(steps, 1) if isinstance(step, ResumeRollout))
     reasons = [
-        Controls().attribution_reason(summary(f"{at}:during:foreign-pause", FaultContext(3)))
+        Controls(FakeControlRunner("")).attribution_reason(summary(f"{at}:during:foreign-pause", FaultContext(3)))
         for at in (released - 1, released)
     ]
     assert [bool(reason) for reason in reasons] == [False, True]
@@ -184,6 +211,7 @@ def test_concurrent_kick_is_attributed_to_automation_only_if_it_came_second() ->
     run = single_run.run(step_lookup.hit(replace(REPLACE, pace=15.0), "from sb:during:auto-kick"))
     assert run.verdict is Verdict.UNSAFE
     assert mentions(Controls().attribution_reason(run), "auto-kick")
+    assert Controls(FakeControlRunner("")).attribution_reason(run) == "", "the control run must show the overlap too"
     first = tuple(
         reason.replace(": automation kicked", ": operator kicked") for reason in run.reasons
     )  # Drops the tags.
@@ -260,6 +288,26 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
             run, reasons=(*run.reasons, tag("P14: 9 s: nb: any wording", ProblemKind.LAST_COPY_DESTROYED))
         )
         assert controls.attribution_reason(with_lost_copy) == ""
+
+
+@pytest.mark.parametrize("step", ["scale ovn-central to 2:before", "scale ovn-central to 1:before"])
+def test_wipe_of_only_member_in_recovery_is_exempt_only_with_control_run(step: str) -> None:
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)))
+    run = single_run.run(step_lookup.hit(Case(PlanRequest("guarded", "recover", ""), lost), f"{step}:wipe@{FIRST}"))
+    controls = Controls()
+    assert mentions(controls.attribution_reason(run), "wipe", "1-member")
+    assert not Controls(FakeControlRunner(LEADER, Verdict.DONE, ())).attribution_reason(run)
+    assert not controls.attribution_reason(replace(run, reasons=(*run.reasons, "P2: 90 s: sb: 0 of 1 servers run")))
+
+
+def test_wipe_of_other_node_in_recovery_is_not_compared_with_only_member() -> None:
+    """A recovery that loses rows although the chosen copy is intact has added that risk itself."""
+    lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)))
+    case, reasons = Case(PlanRequest("guarded", "recover", ""), lost), ("S18: nb: rows are missing",)
+    controls = Controls(FakeControlRunner(LEADER, Verdict.UNSAFE, reasons))
+    for node, is_exempt in ((FIRST, True), (SECOND, False)):
+        run = summary(f"11:before:wipe@{node}", FaultContext(0, OUT), Verdict.UNSAFE, reasons, case)
+        assert bool(controls.attribution_reason(run)) is is_exempt
 
 
 def test_recovery_finishes_despite_node_loss() -> None:

@@ -1,15 +1,16 @@
-"""Tests that a disk fault during a change is exempt only in the states that the change cannot avoid."""
+"""Tests that a fault during a change is exempt only in the states that the change cannot avoid."""
 
 from __future__ import annotations
 
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.cluster import Database
+from harness.cluster import CENTRAL, ClusterView, Database
 from harness.cluster.spec import ClusterSpec
+from harness.executor import Executor
 from harness.invariants.outages import OutageLog
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest, build_plan
@@ -125,3 +126,36 @@ def test_change_stops_if_disk_fills_while_last_restarted_member_catches_up(case:
     run = rehearse(case, f"{step}:during:disk-full@{THIRD}")
     assert run.verdict is Verdict.REFUSED
     assert "done" not in run.ends
+
+
+@pytest.mark.slow
+def test_late_interference_fails_procedure_that_makes_it_worse() -> None:
+    """The extra step acts only if the rollout is paused, so the procedure passes without the fault."""
+    with closing(open_lab(REMOVE)) as lab:
+        plan = build_plan(REMOVE.wanted, lab.view(), lab.files)
+    fault = PlannedFault(len(plan.steps), Position.AFTER, "foreign-pause")
+    for last_step, verdict in ((steps.ListPods(), Verdict.LAID), (_RelabelIfPaused(), Verdict.STUCK)):
+        request = replace(REMOVE.wanted, given=replace(plan, steps=(*plan.steps, last_step)))
+        assert single_run.run(Case(request, SPEC)).verdict is Verdict.DONE
+        assert CONTROLS.attribute_failure(single_run.run(Case(request, SPEC, (fault,)))).verdict is verdict
+
+
+@dataclass(frozen=True)
+class _RelabelIfPaused(steps.Step):
+    heading = "label the old node if the rollout is paused"
+
+    def satisfied(self, view: ClusterView, *_: object) -> bool:
+        central = view.workload(CENTRAL)
+        return central is None or not central.paused or view.node(OLD) in view.labelled()
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        executor.label_node(OLD, *view.label)
+
+
+@pytest.mark.slow
+def test_lost_syncs_on_only_member_are_exempt_if_plain_joins_fail_too() -> None:
+    lost = replace(SPEC, spares=0, begin=(("wipe", OLD), ("wipe", THIRD)))
+    recovery = Case(PlanRequest("guarded", "recover", ""), lost)
+    run = rehearse(recovery, f"scale ovn-central to 2:before:lost-fsync@{FIRST}")
+    assert run.verdict is Verdict.LAID
+    assert mentions(run.reasons[0], "lost-fsync", "join")

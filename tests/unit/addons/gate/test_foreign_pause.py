@@ -53,5 +53,6 @@ def test_pause_that_procedure_had_to_end_is_not_exempt(late_pause: RunSummary, f
 
 
 def test_procedure_that_skips_resume_is_not_exempt(late_pause: RunSummary, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert exemptions(late_pause) == [True]
     monkeypatch.setattr(ResumeRollout, "satisfied", lambda *_: True)
-    assert exemptions(late_pause, rehearse("pause ovn-central:before:foreign-pause")) == [False, True]
+    assert exemptions(late_pause, rehearse("pause ovn-central:before:foreign-pause")) == [False, False]
