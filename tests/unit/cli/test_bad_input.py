@@ -167,6 +167,8 @@ def test_status_reads_file_saved_by_powershell(tmp_path: Path) -> None:
 def test_plan_is_refused_without_leader() -> None:
     candidate = (STATUS / "candidate-no-quorum.txt").read_text(encoding="utf-8")
     candidate = candidate.replace("[::1]:6645", "[172.18.0.3]:6643").replace("[::1]:6646", "[172.18.0.4]:6643")
+    candidate = candidate.replace("Servers:\n", "Servers:\n    9e20 (9e20 at tcp:[172.18.0.5]:6643)\n")
+    candidate = candidate.replace("(->0000)", "(->0000) (->9e20)")
     southbound = candidate.replace("OVN_Northbound", "OVN_Southbound").replace(":6643", ":6644")
     result = ovnswap(*REMOVE, "--pods", PODS, "--status", "-", stdin=candidate + "# sb\n" + southbound)
     assert result.exit_code == ExitCode.REFUSED, result.stderr

@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, DatabaseCopy, NodeF
 from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, RunRecord
 from harness.procedures import diagnosis, guarded
 from harness.procedures.remedies import build_plan_with_remedies, diagnose
-from harness.procedures.request import PlanRequest
+from harness.procedures.request import PlanRequest, build_plan
 from tests.support.diagnosis_cases import give_up_files, kicked
 from tests.support.views import Cluster, healthy, names_of
 
@@ -64,10 +64,18 @@ def test_unread_ready_node_blocks_its_replacement_until_its_copy_is_given_up(mem
     view, spare = kicked(healthy(members, 1), C).view(), names_of(members + 1)[-1]
     if not has_pod:
         view = replace(view, pods=tuple(pod for pod in view.pods if pod != view.central_pod(C)))
-    assert {check.id for check in guarded.replace(view, C, spare).refusals} == {"second-cluster"}
+    request = PlanRequest("guarded", "replace", C, spare)
+    assert {check.id for check in build_plan(request, view, lambda _: None).refusals} == {"second-cluster"}
     assert f"--accept-finding file-not-verified:{C}" in diagnose(view)[0].todo
     assert is_suspected(give_up_files(view, B))
-    assert not guarded.replace(give_up_files(view, C), C, spare).refusals
+    assert not build_plan(request, give_up_files(view, C), lambda _: None).refusals
+
+
+@pytest.mark.parametrize(("members", "is_refused"), [(2, True), (3, False)])
+def test_plan_from_view_alone_is_refused_unless_members_outnumber_unread_nodes(members: int, is_refused: bool) -> None:
+    view = kicked(healthy(members, 1), B).view()
+    plan = guarded.replace(view, B, names_of(members + 1)[-1])
+    assert ("second-cluster" in {check.id for check in plan.refusals}) is is_refused
 
 
 def test_run_explains_only_its_own_ready_node() -> None:
