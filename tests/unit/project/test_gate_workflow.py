@@ -54,7 +54,7 @@ def repository(tmp_path: Path) -> Path:
     return clone
 
 
-def run_gate_step(repository: Path) -> subprocess.CompletedProcess[str]:
+def run_gate_step(repository: Path, **variables: str) -> subprocess.CompletedProcess[str]:
     """Run the workflow's last shell command with the bash options that GitHub Actions uses."""
     tools = repository.parent / "tools"
     tools.mkdir(exist_ok=True)
@@ -68,6 +68,7 @@ def run_gate_step(repository: Path) -> subprocess.CompletedProcess[str]:
         "SHARD": "1/1",
         "GITHUB_BASE_REF": "main",
         "GITHUB_STEP_SUMMARY": str(repository.parent / "summary.md"),
+        **variables,
     }
     command = ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", LINES[-1]]
     return subprocess.run(command, cwd=repository, env=env, capture_output=True, text=True, timeout=300, check=False)
@@ -81,6 +82,45 @@ def test_workflow_installs_documented_packages_and_runs_gate_script() -> None:
     assert all(package in reference for package in packages)
     assert os.access(ROOT / "ci" / "gate.sh", os.X_OK)
     assert STEPS[-1]["with"]["path"] == "gate-report"
+
+
+def list_jobs(event: str) -> set[str]:
+    """Return the jobs that run for ``event``. Their conditions use only this part of GitHub's expression syntax."""
+    names = set()
+    for name, job in WORKFLOW["jobs"].items():
+        events = re.findall(r"github\.event_name == '(\w+)'", job.get("if", ""))
+        assert "!=" not in job.get("if", ""), "a negation would also match the events that are added later"
+        if not events or event in events:
+            names.add(name)
+    return names
+
+
+@pytest.mark.parametrize("event", ["pull_request", "merge_group"])
+def test_required_job_needs_every_other_job_of_change_and_runs_after_their_failure(event: str) -> None:
+    required = WORKFLOW["jobs"]["ovnswap-result"]
+    assert event in WORKFLOW[True]  # YAML 1.1 reads the key `on` as true.
+    assert list_jobs(event) == {"ovnswap-result", "scenarios", "gate"}
+    assert set(required["needs"]) == {"scenarios", "gate"}
+    assert required["if"].startswith("always() && ")
+    assert list_jobs("schedule") == {"scenarios", "search"}
+
+
+@pytest.mark.parametrize("job", ["scenarios", "gate"])
+@pytest.mark.parametrize("result", ["success", "failure", "cancelled", "skipped"])
+def test_required_job_passes_only_if_each_needed_job_succeeded(job: str, result: str) -> None:
+    required = WORKFLOW["jobs"]["ovnswap-result"]
+    env = {name: result if f"needs.{job}.result" in value else "success" for name, value in required["env"].items()}
+    command = ["/bin/bash", "-e", "-c", required["steps"][0]["run"]]
+    assert (subprocess.run(command, env=env, capture_output=True, check=False).returncode == 0) is (result == "success")
+
+
+def test_gate_step_compares_with_base_of_merge_queue(repository: Path) -> None:
+    """The earlier entry of the queue has added a file that cannot be evaluated, which is not part of this change."""
+    (repository / "runbooks" / "earlier.pdf").write_bytes(b"%PDF-1.7")
+    git(repository, "add", "runbooks")
+    git(repository, "commit", "-q", "-m", "earlier")
+    assert run_gate_step(repository).returncode == 2
+    assert run_gate_step(repository, GITHUB_BASE_REF="", QUEUE_BASE="HEAD").returncode == 0
 
 
 def test_script_passes_if_no_runbook_changed(repository: Path) -> None:
