@@ -434,19 +434,7 @@ def _survey_with_stubs(
     spec, node = _DEFAULT_SPEC, _DEFAULT_SPEC.node_names()[2]
     for _ in range(3):
         traced, uses_responses = _trace_file(text, name, spec, node, stubs, dry=True, down=False)
-        lab_values = [re.escape(entry) for entry in (*spec.node_names(), *spec.addresses()) if entry not in text]
-        lab_values += [
-            f"^{count}$" for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)
-        ]
-        # Match the names, addresses and counts that do not occur in the file. The script can only have read them from
-        # the lab, so they must not affect the inferred cluster.
-        lab = re.compile(rf"(?<![\w.-])(?:{'|'.join(lab_values) or '$^'})(?![\w.-])")
-        parsed = [
-            replace(entry, parts={key: "<node>" if lab.search(part) else part for key, part in entry.parts.items()})
-            if uses_responses and isinstance(entry, RunbookCommand)
-            else entry
-            for entry in traced
-        ]
+        parsed = _mask_lab_values(traced, spec, text) if uses_responses else list(traced)
         commands = [part for part in parsed if isinstance(part, RunbookCommand)]
         default_spec, example = (
             infer_cluster.infer_installation(commands),
@@ -463,6 +451,27 @@ def _survey_with_stubs(
             break
         spec, node = inferences[0].spec, inferences[0].node
     return parsed, inferences, uses_responses
+
+
+def _mask_lab_values(traced: Sequence[ParsedLine], spec: ClusterSpec, text: str) -> list[ParsedLine]:
+    """Replace the node names, addresses and replica counts that do not occur in the file with a placeholder.
+
+    The script can only have read them from the lab, so they must not affect the inferred cluster.
+    """
+    unknown = [re.escape(entry) for entry in (*spec.node_names(), *spec.addresses()) if entry not in text]
+    lab_node = re.compile(rf"(?<![\w.-])(?:{'|'.join(unknown) or '$^'})(?![\w.-])")
+    lab_counts = [str(count) for count in range(1, 10) if not re.search(rf"(?:=|replicas\W+)[\"']?{count}\b", text)]
+
+    def mask(key: str, part: str) -> str:
+        is_from_lab = part in lab_counts if key == "count" else bool(lab_node.search(part))
+        return "<node>" if is_from_lab else part
+
+    return [
+        replace(entry, parts={key: mask(key, part) for key, part in entry.parts.items()})
+        if isinstance(entry, RunbookCommand)
+        else entry
+        for entry in traced
+    ]
 
 
 def _with_explicit_nodes(spec: ClusterSpec) -> ClusterSpec:
