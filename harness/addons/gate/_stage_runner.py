@@ -29,7 +29,7 @@ from harness.addons.gate.result import (
     group_failures,
     is_failed_run,
 )
-from harness.addons.gate.settings import GateSettings, PullRequest
+from harness.addons.gate.settings import GateSettings
 from harness.addons.gate.stages import Combination, GateStage, StageCase
 from harness.addons.gate.subject import Subject
 from harness.rehearsal.case import Case
@@ -80,7 +80,6 @@ class StageRunner:
         self._stop_reason = ""
         self._base_differences: dict[Case, str] = {}
         """The reason why each failed run of a pull request is new, or "" if it is inherited."""
-        self._has_ended_early = False
 
     @property
     def all_runs(self) -> Sequence[StageRun]:
@@ -122,7 +121,7 @@ class StageRunner:
         cases ``other_releases`` follow, which cannot fail the gate.
         """
         if self._settings.pull_request is not None:
-            self._run_pull_request(run, other_releases, self._settings.pull_request)
+            self._run_pull_request(run, other_releases)
             return
         for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
             summaries = iter(run(map(self._submit, phase)))
@@ -142,12 +141,12 @@ class StageRunner:
             self._stop_reason = self._describe_limit()
 
     def _run_pull_request(
-        self,
-        run: Callable[[Iterator[Case]], Iterable[RunSummary]],
-        other_releases: Sequence[Case],
-        pull_request: PullRequest,
+        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case]
     ) -> None:
-        """Run whole phases, so that the results do not depend on the time or on the number of workers."""
+        """Run whole phases, so that the results do not depend on the time or on the number of workers.
+
+        A failure does not end the list, because the reviewer must see all failures that an approval would accept.
+        """
         schedule, uses_fixed_list = self._schedule, self._settings.uses_fixed_list
         generate_phases = schedule.generate_fixed_phases if uses_fixed_list else schedule.generate_phases
         seen_failures = set()
@@ -164,13 +163,7 @@ class StageRunner:
             if self._lost:
                 self._stop_reason = self._describe_limit()
                 return
-            if index > 0:
-                continue
-            # An inherited or approved failure does not end the gate, because the faults may reveal a new bug.
-            if _select_failed(self._deciding_runs) and not pull_request.has_approved_failures:
-                self._has_ended_early = True
-                return
-            if other_releases:
+            if index == 0 and other_releases:
                 self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
         if not uses_fixed_list and not all(map(self._is_complete, self._stages)):
             self._stop_reason = self._describe_limit()
@@ -306,7 +299,7 @@ class StageRunner:
             cases_digest=hashlib.sha256(repr(cases).encode()).hexdigest()[:16],
             uses_fixed_list=self._settings.uses_fixed_list,
             has_missing_runs=bool(self._lost),
-            has_ended_early=self._has_ended_early,
+            has_ended_early=False,
             has_lost_writes=any(has_lost_writes(summary) for _, _, summary in self.counted_runs),
         )
 

@@ -91,6 +91,8 @@ class FailureMode:
     affected_releases: tuple[str, ...] = ()
     base_difference: str = ""
     """The reason why a pull request does not inherit the shortest run from its base, or ""."""
+    max_seconds_without_quorum: float = 0.0
+    """The longest time without quorum of any run in the group."""
 
     @property
     def is_confirmed(self) -> bool:
@@ -127,7 +129,7 @@ class PullRequestResult:
         cases_digest: A fingerprint of the cases that ran.
         uses_fixed_list: Whether the standard list was selected, instead of a number of runs or all cases.
         has_missing_runs: Whether a case or its run on the base has no result, for example after a timeout.
-        has_ended_early: Whether a new failure without a fault ended the gate.
+        has_ended_early: Always false. It exists only for programs that were written for earlier releases.
         has_lost_writes: Whether a run that is not exempt lost writes.
     """
 
@@ -252,6 +254,8 @@ class GateResult:
     """The failures that the base of a pull request has too. They are not included in ``failures``."""
     approved_failures: tuple[FailureMode, ...] = ()
     """The new failures that ``approval`` accepts. They are not included in ``failures``."""
+    expired_approvals: tuple[str, ...] = ()
+    """The location and the reason of each approval that the pull request added for another version of the procedure."""
 
     @property
     def is_sample(self) -> bool:
@@ -416,11 +420,10 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
         _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes = {variant for _, variant, _ in group}
-        failures.append(
-            FailureMode(
-                shortest.verdict, describe_failure(shortest), len(group), stage_names, len(shapes), shape, shortest
-            )
+        failure = FailureMode(
+            shortest.verdict, describe_failure(shortest), len(group), stage_names, len(shapes), shape, shortest
         )
+        failures.append(replace(failure, max_seconds_without_quorum=max(run.without for _, _, run in group)))
     return sorted(
         failures,
         key=lambda failure: (

@@ -375,7 +375,7 @@ class _ScriptRunner:
         cannot be run as written.
         """
         subject, runs = self._subject, [self.first, *self._results.values()]
-        can_be_approved = result.pull_request is not None and not result.pull_request.has_ended_early
+        can_be_approved = result.pull_request is not None
         if (
             (result.verdict != FAILED or can_be_approved)
             and self.first.misled == inf

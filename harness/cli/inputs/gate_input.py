@@ -11,7 +11,6 @@ from itertools import product
 from pathlib import Path
 
 from harness.addons.gate import engine
-from harness.addons.gate.baselines.approvals import PullRequestApproval
 from harness.addons.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate.baselines.error import UnusableBaseline
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
@@ -278,10 +277,6 @@ def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
 
 def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | None = None) -> GateResult:
     baseline = against.select_baseline(subject) if against is not None else None
-    if settings.pull_request is not None and settings.pull_request.approvals:
-        gated = _to_recovery_script(subject) if subject.verb == PlanVerb.RECOVER and not subject.is_plan else subject
-        is_approved = PullRequestApproval(gated, baseline, settings).covers_fault_free_failures
-        settings = replace(settings, pull_request=replace(settings.pull_request, has_approved_failures=is_approved))
     last_report = started = time.monotonic()
     settings = replace(settings, on_first_failure=lambda number, run: print_message(format_first_failure(number, run)))
     with status_line(f"gating {subject.label}") as show:

@@ -127,17 +127,20 @@ def test_approval_of_failure_ends_with_edit_of_read_file(tmp_path):
     assert gate(repository, 0, *NODE_LOSS)["pullRequest"]["approved"]
     repository.edit("runbooks/timing.env", "60", "50")
     gate(repository, 1, *NODE_LOSS)
+    assert "expired: gate-approvals.txt:1 (Ticket 12)" in read_visible_summary(repository)
 
 
-def test_approval_of_new_procedure_does_not_cover_faults_that_had_not_run(tmp_path):
+def test_one_approval_accepts_failures_of_all_shards(tmp_path):
     repository = create_base(tmp_path, CORRECT)
     (repository.project / "runbooks/new.sh").write_text(LEFT_PAUSED.replace(CHECK, ""))
     repository.commit()
-    assert gate(repository, 1, *NODE_LOSS)["coverage"]["cellsTried"] == 0
+    shards = [(*NODE_LOSS, "--shard", shard) for shard in ("1/2", "2/2")]
+    results = [gate(repository, 1, *shard) for shard in shards]
+    assert {failure["verdict"] for result in results for failure in result["stories"]} == {"stuck", "unsafe"}
+    assert results[0]["pullRequest"]["approvalDigest"] == results[1]["pullRequest"]["approvalDigest"]
     approve(repository)
-    assert gate(repository, 1, *NODE_LOSS)["stories"][0]["verdict"] == "unsafe"
-    approve(repository)
-    gate(repository, 0, *NODE_LOSS)
+    for shard in shards:
+        gate(repository, 0, *shard)
 
 
 def test_failure_that_changed_arguments_cause_is_not_inherited(tmp_path):

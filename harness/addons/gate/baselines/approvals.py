@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -27,6 +28,8 @@ from harness.procedures.steps.base import identify_step
 from harness.util.terminal_text import decode_lenient
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
+_NAME_DIGITS = 4
+"""The number of leading digits of a pull request's digest that depend only on the procedure's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,13 +40,14 @@ class ComparisonFinding(LintFinding):
 class _Scope(IntEnum):
     """The extent of a pull request's approval. Each scope includes the lower ones.
 
-    The digest cannot cover the failed runs themselves, because each shard has other ones. It covers their scope, so
-    that the approval of a moved step or of a stall does not accept the failures of runs that had not started yet.
+    The gate prints only the digest for ``EVERYTHING``. Earlier releases printed the others, which must not accept
+    more than their reviewers saw. No digest can cover the failed runs themselves, because each shard has other ones.
     """
 
     DIFFERENCES = 0
     FAULT_FREE_FAILURES = 1
     ALL_FAILURES = 2
+    EVERYTHING = 3
 
 
 def parse_approvals(content: bytes) -> dict[str, str]:
@@ -85,7 +89,7 @@ class PullRequestApproval:
 
     def __init__(self, subject: Subject, baseline: Subject | None, settings: GateSettings) -> None:
         assert settings.pull_request is not None, "the settings must be those of a pull request"
-        self._approvals = settings.pull_request.approvals
+        self._approvals, self._base_directory = settings.pull_request.approvals, settings.pull_request.base_directory
         versions = [version and _describe_with_files(version, settings.all_profiles) for version in (baseline, subject)]
         # A change of the cluster leaves both versions the same, but can cause other failures.
         spec = subject.base
@@ -101,6 +105,10 @@ class PullRequestApproval:
         ]
         self._digests = {scope: _hash([*versions, cluster, scope.value]) for scope in _Scope}
         self._digests[_Scope.DIFFERENCES] = _hash(versions)  # For a single file, this is the digest of apply_approvals.
+        # The prefix survives an edit, so it shows which procedure an expired approval belongs to.
+        name = os.path.relpath(subject.file) if subject.file else subject.label
+        self._prefix = _hash([name, subject.verb])[:_NAME_DIGITS]
+        self._digests[_Scope.EVERYTHING] = self._prefix + self._digests[_Scope.EVERYTHING][_NAME_DIGITS:]
 
     @property
     def covers_fault_free_failures(self) -> bool:
@@ -113,12 +121,20 @@ class PullRequestApproval:
         approved = _accept_failures(_accept_differences(result))
         if approved.verdict == FAILED:
             return result
-        scope = _find_required_scope(approved)
-        if digest := self._find_digest(scope):
+        if digest := self._find_digest(_find_required_scope(approved)):
             return replace(approved, approval_digest=digest, approval=self._approvals[digest])
         if result.pull_request.has_missing_runs:
             return result  # The reviewer has not seen everything that the digest would approve.
-        return replace(result, approval_digest=self._digests[scope])
+        return replace(result, approval_digest=self._digests[_Scope.EVERYTHING], expired_approvals=self._list_expired())
+
+    def _list_expired(self) -> tuple[str, ...]:
+        """Return the approvals that the pull request added for this procedure, given that none applies."""
+        merged: Mapping[str, str] = {}
+        if self._base_directory is not None:
+            with suppress(OSError, BadInput):  # The pull request may create or fix the file.
+                merged = parse_approvals((self._base_directory / APPROVALS_FILE).read_bytes())
+        added = (digest for digest in self._approvals if digest not in merged)
+        return tuple(self._approvals[digest] for digest in added if digest.startswith(self._prefix))
 
     def _find_digest(self, required: _Scope) -> str:
         sufficient = (digest for scope, digest in self._digests.items() if scope >= required)

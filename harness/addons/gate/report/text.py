@@ -64,6 +64,7 @@ from harness.util.tagged_text import find_tag, has_tag
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
 _MAX_BRIEF_FINDINGS = 3
+_EXPIRY_REASON = "the procedure, its base or its settings have changed since this approval"
 
 
 def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -> list[str]:
@@ -334,14 +335,30 @@ def format_approval(result: GateResult) -> list[str]:
         return ["approve: not possible, because a run loses writes"]
     if result.approval or not result.approval_digest:
         return [f"approved: {clean(regression)}" for regression in result.approved_regressions]
-    condition = "if you accept the failed runs" if result.failures or result.long_stall else "if the change is intended"
-    lines = [
+    lines, condition = list[str](), "if the change is intended"
+    if pull_request is not None:
+        lines += [f"expired: {clean(approval)}: {_EXPIRY_REASON}" for approval in result.expired_approvals]
+        lines += ["an approval would accept:", *(f"  {clean(problem)}" for problem in _list_approvable(result))]
+        is_sharded = result.selection.shard.count > 1
+        condition = "if you accept the lists of all shards" if is_sharded else "if you accept this list"
+    return [
+        *lines,
         f"approve: {condition}, commit this line to {APPROVALS_FILE}, followed by the reason:",
         f"  {result.approval_digest}",
     ]
-    if pull_request is not None and pull_request.has_ended_early:
-        lines.append("note: the runs with faults start after that approval, and their failures need another one")
-    return lines
+
+
+def _list_approvable(result: GateResult) -> Iterator[str]:
+    """Yield one line for each problem that the offered digest accepts. The list is never shortened."""
+    for failure in (*result.failures, *filter(None, [result.long_stall])):
+        problem = format_violation(_describe_with_script_error(failure))
+        faults = ", ".join(hit.trouble for hit in failure.shortest_run.case.hits)
+        facts = [count_noun(failure.count, "run"), f"such as with {faults}" if faults else "even without a fault"]
+        if round(failure.max_seconds_without_quorum):
+            facts.append(f"up to {failure.max_seconds_without_quorum:.0f} s without quorum")
+        yield f"{locate_failure(result, failure)}: {problem} ({', '.join(facts)})"
+    yield from (f"{locate_finding(result, finding)}: {finding.rule}: {finding.seen}" for finding in result.errors)
+    yield from result.regressions
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:

@@ -205,6 +205,48 @@ def test_released_approval_covers_difference_but_no_failure():
     assert approve(gate(lose_quorum), digest).verdict == FAILED
 
 
+def fail_in_many_ways(case):
+    if not case.hits:
+        return stall(case)
+    step, node = case.hits[0].step, case.hits[0].node
+    return violate(f"P{step + 1}", case=case, without=900.0 if node == "b" else 2.0)
+
+
+def test_one_digest_accepts_every_kind_of_failure_that_summary_lists():
+    failed = replace(gate(fail_in_many_ways), regressions=("slower",))
+    offered = approve(failed)
+    assert offered.approval_digest == approve(replace(gate(), regressions=("slower",))).approval_digest
+    listed = format_job_summary([offered]).partition("an approval would accept:")[2].partition("approve:")[0]
+    for problem in ("P2", "P3", "P4", "sb stalls", "slower", "up to 900 s"):
+        assert problem in listed
+    assert approve(failed, offered.approval_digest).verdict == PASSED
+
+
+@pytest.mark.parametrize(
+    ("digest", "verdicts"),
+    [
+        ("503b90641b3145a3", [PASSED, FAILED, FAILED]),
+        ("d160835b3ca62928", [PASSED, PASSED, FAILED]),
+        ("84aaab8047df2e20", [PASSED, PASSED, PASSED]),
+    ],
+    ids=["differences", "fault-free-failures", "all-failures"],
+)
+def test_digest_of_0_8_keeps_its_scope(digest, verdicts):
+    results = (replace(gate(), regressions=("slower",)), gate(stall), gate(fail_in_many_ways))
+    assert [approve(result, digest).verdict for result in results] == verdicts
+
+
+def test_only_unmerged_approval_of_same_procedure_is_reported_as_expired(tmp_path):
+    failed = gate(stall)
+    earlier, merged = (approve(failed, subject=replace(NEW, data=data)).approval_digest for data in (b"1", b"2"))
+    other = approve(failed, subject=replace(NEW, file="b.md")).approval_digest
+    (tmp_path / "gate-approvals.txt").write_text(f"{merged} merged\n")
+    pull_request = PullRequest({earlier: "earlier", merged: "merged", other: "other"}, tmp_path)
+    approval = PullRequestApproval(NEW, OLD, replace(SETTINGS, pull_request=pull_request))
+    assert approval.apply(failed).expired_approvals == ("earlier",)
+    assert approval.apply(gate()).expired_approvals == ()
+
+
 def test_approval_covers_neither_lost_write_nor_other_cluster():
     failed = gate(lambda case: lose_quorum(case) if case.hits else succeed(case))
     digest = approve(failed).approval_digest
