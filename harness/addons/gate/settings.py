@@ -27,8 +27,8 @@ class PullRequest:
     Attributes:
         approvals: The location and the reason of each approval, by digest.
         base_directory: A copy of the current directory from the base commit, if there is one.
-        has_changed_settings: Whether the procedure had other arguments, other stubs or another cluster in that commit.
-        has_approved_failures: Unused. It exists only for programs that were written for earlier releases.
+        has_changed_settings, has_approved_failures: Unused. They exist only for programs that were written for
+            earlier releases.
     """
 
     approvals: Mapping[str, str] = field(default_factory=dict)

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 
+from harness.addons.gate.baselines.cluster_change import ClusterChange
 from harness.addons.gate.cluster_matrix import (
     DEFAULT_SPEC,
     FIRST_LEADS,
@@ -21,7 +22,7 @@ from harness.addons.gate.cluster_matrix import (
     node_role,
     with_installation_settings,
 )
-from harness.addons.lab.stubs import Stub, get_stubs
+from harness.addons.lab.stubs import Stub, get_stubs, use_stubs
 from harness.addons.runbooks import lint, reader
 from harness.addons.runbooks.execution.exports.text import ExportedText
 from harness.addons.runbooks.formats.exported_plans import is_export
@@ -109,6 +110,8 @@ class Subject:
     """The reason why a program is tested with nodes that the gate fills in, instead of as written, or ""."""
     new_nodes: tuple[str, ...] = ()
     """The new nodes that the user has stated for a program, as ``NAME`` or ``NAME=ADDRESS``."""
+    cluster_change: ClusterChange | None = None
+    """For the base of a pull request, the difference between the stated clusters of both commits, if any."""
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:
@@ -181,6 +184,10 @@ class Subject:
             pace = max(pace, KUBECTL_SECONDS)
         return replace(case, pace=pace, max_stall=self.max_stall)
 
+    def to_own_cluster(self, case: Case) -> Case:
+        """Return another version's ``case`` on the cluster that is stated for this version, if that is possible."""
+        return case if self.cluster_change is None else self.cluster_change.translate(case)
+
     def plan(self, variant: ClusterVariant) -> tuple[Plan, ClusterView]:
         """Return the plan for the cluster variant ``variant``, and the cluster view that the plan is based on."""
         case = self.case(variant)
@@ -237,7 +244,8 @@ class Subject:
         is_user_cluster = bool(self.cluster_files) and {member.name for member in view.nodes} == set(
             self.base.node_names()
         )
-        procedures = reader.read_runbook(self.data, self.file, view, node, lab=not is_user_cluster, verb=self.verb)
+        with use_stubs(self._stubs):  # A baseline may have other stubs than the procedure under test.
+            procedures = reader.read_runbook(self.data, self.file, view, node, lab=not is_user_cluster, verb=self.verb)
         return next(procedure for procedure in procedures if (procedure.verb, procedure.line) == (self.verb, self.line))
 
     def bind(self, view: ClusterView, node: str) -> PlanRequest:

@@ -6,7 +6,7 @@ import os
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -19,7 +19,7 @@ from harness.addons.gate.baselines.approvals import (
     parse_approvals,
 )
 from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.config import CONFIG_FILE, GateConfig
+from harness.addons.gate.config import CONFIG_FILE
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
 from harness.addons.gate.mutation.runs import MutantResult
@@ -40,15 +40,16 @@ from harness.addons.gate.subject import (
     Subject,
     match_built_in_procedures,
 )
-from harness.addons.lab.stubs import Stub, use_stubs
+from harness.addons.lab.stubs import use_stubs
 from harness.addons.pasted.collect import is_cluster_file
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
 from harness.cli.inputs.changed_files import select_procedures
-from harness.cli.inputs.changed_settings import ChangedSettings, has_changed_settings
-from harness.cli.inputs.gate_input import GateInput, build_program, load_input, load_subjects
+from harness.cli.inputs.changed_settings import ChangedSettings
+from harness.cli.inputs.gate_input import GateInput, build_program, load_subjects
+from harness.cli.inputs.gate_job import GateJob, load_job
 from harness.cli.inputs.paths import is_existing_input
 from harness.cli.inputs.programs import (
     is_saved_plan,
@@ -304,8 +305,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
         options.reject_options("--controller", "max_stall", "stub")
     elif options.fault:
         raise BadInput("--fault has no effect without --controller", todo="to select fault types, use --faults")
-    config = load_gate_config(options)
-    resolve = OptionResolver(options, config).resolve
+    resolver = OptionResolver(options, load_gate_config(options))
+    resolve = resolver.resolve
     if options.controller is not None:
         context.exit(_run_controller(options.controller, subjects, resolve("")))
     if options.as_is:
@@ -314,7 +315,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     settings = _build_settings(options)
     if options.mutants:
         context.exit(run_mutation_tests(subjects, options, settings, resolve))
-    context.exit(_run_gates([_load_job(name, resolve(name)) for name in subjects], options, settings, config=config))
+    context.exit(_run_gates([load_job(name, resolver) for name in subjects], options, settings))
 
 
 def _print_affected(changed: Sequence[str], root: Path, base: Path | None, options: GateOptions) -> ExitCode:
@@ -341,32 +342,7 @@ def _print_affected(changed: Sequence[str], root: Path, base: Path | None, optio
     return ExitCode.OK
 
 
-@dataclass(frozen=True, slots=True)
-class _Job:
-    """One argument of the gate with its own options. The baseline gets the same arguments, stubs and cluster."""
-
-    name: str
-    gated: GateInput
-    baseline: GateInput | None
-    options: GateOptions
-    stubs: tuple[Stub, ...]
-
-
-def _load_job(name: str, options: GateOptions) -> _Job:
-    stubs = load_stubs(options.stub, [name, options.base or ""])
-    with use_stubs(stubs):
-        gated = load_input(name, options)
-        gated.check_size(options.members)
-        if options.base is None:
-            return _Job(name, gated, None, options, stubs)
-        baseline = load_input(options.base, replace(options, verb=options.verb or "all"))
-    if baseline.rejected is not None:
-        why = baseline.rejected.not_run_reason
-        raise BadInput(f"cannot compare with {options.base}", why=why, todo="use another --against")
-    return _Job(name, gated, baseline, options, stubs)
-
-
-def _run_gates(jobs: Sequence[_Job], options: GateOptions, settings: GateSettings, *, config: GateConfig) -> ExitCode:
+def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSettings) -> ExitCode:
     # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
     approvals = parse_approvals(read_bytes(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
     if options.share_budget and settings.budget is not None:
@@ -377,15 +353,9 @@ def _run_gates(jobs: Sequence[_Job], options: GateOptions, settings: GateSetting
         for job in jobs:
             selected = replace(_with_releases(settings, job.options), should_stop=stop, pool=pool)
             if options.pull_request:
-                base = options.base_directory
-                has_changed = base is not None and has_changed_settings(
-                    job.name, config, base, cluster_files=options.froms
-                )
-                selected = replace(
-                    selected, pull_request=PullRequest(approvals, base, has_changed_settings=has_changed)
-                )
+                selected = replace(selected, pull_request=PullRequest(approvals, options.base_directory))
             with use_stubs(job.stubs):
-                results += _approve(job.gated.run_gate(selected, job.baseline), job.baseline, selected, approvals)
+                results += _approve(job.run(selected), job, selected, approvals)
             if stop.signal_received:
                 break
     _write_reports(results, [], options)
@@ -431,18 +401,30 @@ def _build_selection(options: GateOptions) -> CaseSelection:
 
 
 def _approve(
-    results: Sequence[GateResult], baseline: GateInput | None, settings: GateSettings, approvals: Mapping[str, str]
+    results: Sequence[GateResult], job: GateJob, settings: GateSettings, approvals: Mapping[str, str]
 ) -> Iterator[GateResult]:
     """Yield ``results`` with ``approvals`` applied. Only a pull request can be approved without a baseline."""
+    baseline = job.baseline
     for result in results:
         compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
         if settings.pull_request is not None and result.verdict == FAILED:
-            yield PullRequestApproval(result.subject, compared, settings).apply(result)
+            yield _approve_pull_request(result, compared, job, settings)
         elif compared is not None:
             # Stored approvals cover the plans for the other releases too.
             yield apply_approvals(result, compared, settings.all_profiles, approvals)
         else:
             yield result
+
+
+def _approve_pull_request(
+    result: GateResult, baseline: Subject | None, job: GateJob, settings: GateSettings
+) -> GateResult:
+    """Return ``result`` with its approval applied, which may have the digest that ovnswap 0.8.0 printed."""
+    current = PullRequestApproval(result.subject, baseline, settings).apply(result)
+    if current.approval or not current.approval_digest or job.options.base_directory is None:
+        return current
+    released = PullRequestApproval(result.subject, job.load_released_baseline(result.subject), settings).apply(result)
+    return released if released.approval else current
 
 
 def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[[str], GateOptions]) -> ExitCode:

@@ -63,7 +63,7 @@ class ChangedSettings:
 def has_changed_settings(name: str, config: GateConfig, base: Path, cluster_files: Sequence[str]) -> bool:
     """Return whether the procedure ``name`` had other arguments, stubs or another cluster in the base commit.
 
-    The baseline runs with the current settings, so it would also show a failure that only these settings cause. The
+    The gate does not use this function, which exists only for programs that were written for earlier releases. The
     other arguments are those of :class:`ChangedSettings`.
     """
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
+from harness.addons.gate.baselines.read_files import hash_file
 from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
 from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
 from harness.cli.inputs.files import display_name
@@ -19,6 +20,7 @@ from harness.cli.output import (
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.util.project_file import list_config_directories
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +155,20 @@ class OptionResolver:
 
     def resolve(self, name: str) -> GateOptions:
         """Return the options for the gate's argument ``name``."""
-        options, cluster, procedure = self._options, self._config.cluster, self._config.find_procedure(name)
+        return self._resolve(self._config, self._config.find_procedure(name))
+
+    def resolve_in_base(self, name: str, base: Path, previous_name: str) -> GateOptions:
+        """Return the options that ``name`` had under ``previous_name`` in ``base``, the copy of the base commit.
+
+        The command line applies to both commits. So does a file that the base lacks, which comes from the CI job.
+        """
+        config = _load_base_config(self._options.config, base)
+        if config is None:
+            config, previous_name = self._config, name
+        return self._resolve(config, config.find_procedure(previous_name), base)
+
+    def _resolve(self, config: GateConfig, procedure: Statement, base: Path | None = None) -> GateOptions:
+        options, cluster = self._options, config.cluster
         if procedure.file:  # The procedure's own cluster file replaces the whole stated cluster.
             cluster = Statement(file=procedure.file, max_stall=cluster.max_stall)
         overridden = {stub.partition("=")[0] for stub in options.stub}
@@ -174,17 +189,37 @@ class OptionResolver:
                 kubernetes=options.kubernetes or cluster.kubernetes,
                 kube_ovn=options.kube_ovn or cluster.kube_ovn,
                 ovs=options.ovs or (None if is_other_release else cluster.ovs),
-                froms=(self._config.locate(cluster.file),) if cluster.file else (),
+                froms=(config.locate(cluster.file),) if cluster.file else (),
             )
-            if options.froms and not Path(options.froms[0]).exists():
-                todo = f"correct the key file in {CONFIG_FILE}, or run: ovnswap collect | sh >FILE"
-                raise BadInput(f"cluster file {options.froms[0]} not found", todo=todo)
+        if base is not None:
+            options = replace(options, froms=tuple(_select_base_copy(file, base) for file in options.froms))
+        if not self._options.froms and options.froms and not Path(options.froms[0]).exists():
+            todo = f"correct the key file in {CONFIG_FILE}, or run: ovnswap collect | sh >FILE"
+            raise BadInput(f"cluster file {options.froms[0]} not found", todo=todo)
         if not options.froms:
             return _with_default_releases(options)
         spec = self._read_cluster(options.froms, options.cluster)
         if options.members or options.mutants:  # Another size needs other nodes, but keeps the releases.
             return replace(options, froms=(), profiles=(spec.versions,))
         return replace(options, profiles=(spec.versions,), user_cluster=spec)
+
+
+def _load_base_config(selected: Path | None, base: Path) -> GateConfig | None:
+    """Return the configuration in ``base``, with paths as in the current directory.
+
+    Return None if ``base`` lacks the file ``selected`` that ``--config`` names.
+    """
+    paths = [selected] if selected else [parent / CONFIG_FILE for parent in list_config_directories(Path.cwd())]
+    for path in paths:
+        if (copy := base / os.path.relpath(path)).exists():
+            return replace(load_config(copy), path=path)
+    return None if selected else GateConfig()
+
+
+def _select_base_copy(name: str, base: Path) -> str:
+    """Return the copy of the file ``name`` in ``base`` if it exists and differs, or else ``name``."""
+    copy = base / os.path.relpath(name)
+    return str(copy) if copy.is_file() and hash_file(copy) != hash_file(Path(name)) else name
 
 
 def _with_default_releases(options: GateOptions) -> GateOptions:

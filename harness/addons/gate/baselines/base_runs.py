@@ -51,9 +51,7 @@ class BaseRuns:
         """
         if obstacle := self._find_obstacle(all_runs):
             return {run.case: obstacle for run in failed}
-        reasons = {
-            run.case: "a lost write blocks even if the base has it too" for run in failed if has_lost_writes(run)
-        }
+        reasons = {run.case: reason for run in failed if (reason := self._explain_without_run(run))}
         others = [run for run in failed if run.case not in reasons]
         self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
         confirmed = set()
@@ -79,6 +77,15 @@ class BaseRuns:
             return run
         return replace(run, reasons=tuple(dict.fromkeys([problem, *run.reasons])), explanation=Explanation(problem))
 
+    def _explain_without_run(self, run: RunSummary) -> str:
+        """Return why ``run`` is new whatever the base does in its case, or ""."""
+        if has_lost_writes(run):
+            return "a lost write blocks even if the base has it too"
+        change = self.baseline.cluster_change
+        if change is not None and (mismatch := change.explain_mismatch(run.case)):
+            return f"{mismatch}, so the cases cannot be matched and old failures count as new"
+        return ""
+
     def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
         is_normal_run = not run.case.hits and run.case.seed is None
         if is_normal_run and not any(map(is_failure, self._results.get(run.case, ()))):
@@ -101,8 +108,6 @@ class BaseRuns:
         """Return why a failure of the base would not show that the change is harmless, or ""."""
         pull_request = self._settings.pull_request
         assert pull_request is not None, "only a pull request inherits failures"
-        if pull_request.has_changed_settings:
-            return "the base had other settings or another cluster, so no failure is inherited"
         if pull_request.base_directory and (name := find_shared_change(self.baseline, pull_request.base_directory)):
             return f"the base reads the changed {name} too, so no failure is inherited; use a relative import or path"
         if not any(map(has_finished, all_runs)) and not has_same_code(self._subject, self.baseline):

@@ -97,18 +97,24 @@ def _translate_cases(baseline: Subject, cases: Sequence[Case]) -> Iterator[tuple
         is_script = case.wanted.procedure == ProcedureName.SCRIPT
         if is_script and case.hits:
             continue  # A script's faults are placed at its changes, which do not correspond to the steps of a plan.
+        own = baseline.to_own_cluster(case)
         try:
-            with closing(open_lab(replace(case, hits=()))) as lab:
+            with closing(open_lab(replace(own, hits=()))) as lab:
                 view = lab.view()
                 request = baseline.bind(view, case.wanted.node)
-                export = baseline.bind_export(view, case.wanted.node, case)
+                export = baseline.bind_export(view, case.wanted.node, own)
                 plan = build_plan(request, view, lab.files)
-                steps = make_step_keys(build_plan(case.wanted, view, lab.files)) if case.hits else ()
+            steps = _list_step_keys(case) if case.hits else ()
         except BadInput:
             continue
         pace = READING_SECONDS if is_script and not case.pace else case.pace
         for hits in map_faults(case.hits, steps, make_step_keys(plan), first_step=1):
-            yield replace(case, wanted=request, hits=hits, pace=pace, export=export), case
+            yield replace(own, wanted=request, hits=hits, pace=pace, export=export), case
+
+
+def _list_step_keys(case: Case) -> Sequence[str]:
+    with closing(open_lab(replace(case, hits=()))) as lab:
+        return make_step_keys(build_plan(case.wanted, lab.view(), lab.files))
 
 
 def add_baseline_runs(

@@ -17,6 +17,7 @@ from harness.addons.gate.baselines.fault_mapping import group_cases, map_faults
 from harness.addons.gate.baselines.step_changes import StepChanges
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
+from harness.addons.lab.stubs import use_stubs
 from harness.addons.runbooks.execution.script_run import ScriptRun, describe_change
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
@@ -82,8 +83,9 @@ class RunbookBaseline:
 
     def __init__(self, baseline: Subject, find_run: RunLookup | None = None) -> None:
         self._baseline = baseline
-        script = Script.from_procedure(Path(baseline.file), baseline.data, baseline.verb)
-        self._runs = _ScriptBaseline(script, _to_script_case, find_run)
+        with use_stubs(baseline.stubs):
+            script = Script.from_procedure(Path(baseline.file), baseline.data, baseline.verb)
+        self._runs = _ScriptBaseline(script, lambda case: _to_script_case(baseline.to_own_cluster(case)), find_run)
 
     def __call__(
         self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
@@ -93,7 +95,7 @@ class RunbookBaseline:
 
     def _applies_to(self, case: Case) -> bool:
         try:
-            with closing(open_lab(case)) as lab:
+            with closing(open_lab(self._baseline.to_own_cluster(case))) as lab:
                 self._baseline.bind(lab.view(), case.wanted.node)
         except BadInput:
             return False
@@ -110,9 +112,11 @@ class ProgramBaseline:
     def __init__(
         self, baseline: Subject, case: Case, should_stop: Callable[[], bool], *, find_run: RunLookup, way: str = ""
     ) -> None:
-        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data, way)
+        self._baseline = baseline
+        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data, way, stubs=baseline.stubs)
         try:
-            self._spec = infer_program_lab(baseline)
+            with use_stubs(baseline.stubs):
+                self._spec = infer_program_lab(baseline)
             self._first = self._script.run(self._translate(case), should_stop)
             if not should_stop():
                 script_campaign.require_changes(self._script.path, self._first)
@@ -129,6 +133,7 @@ class ProgramBaseline:
 
     def _translate(self, case: Case) -> Case:
         """Return ``case``, but on the baseline's own nodes if it was written for other nodes."""
+        case = self._baseline.to_own_cluster(case)
         if self._spec.node_names() == case.spec.node_names():
             return replace(case, spec=replace(self._spec, versions=case.spec.versions, begin=case.spec.begin))
         return replace(case, spec=replace(self._spec, versions=case.spec.versions))
