@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.addons.gate.baselines.cluster_change import ClusterChange, ClusterSettings
+from harness.addons.gate.baselines.compare import list_tested_sizes
 from harness.addons.gate.result import GateResult
 from harness.addons.gate.settings import GateSettings
 from harness.addons.gate.subject import Subject
@@ -21,7 +22,6 @@ from harness.cli.inputs.renames import find_previous_name
 from harness.cli.options.gate import GateOptions, OptionResolver
 from harness.cli.options.stubs import load_stubs
 from harness.cli.output import print_message
-from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput, ExitCode, OvnswapError
 
 _BASE_PACKAGE = "gate_base"
@@ -116,29 +116,19 @@ def _load_base(name: str, old_options: GateOptions, job: GateJob) -> GateInput:
     if old == new:
         return baseline
     subjects = [
-        replace(subject, cluster_change=ClusterChange(old, new, _list_sizes(subject))) for subject in baseline.subjects
+        replace(subject, cluster_change=ClusterChange(old, new, list_tested_sizes(subject)))
+        for subject in baseline.subjects
     ]
     program = baseline.program
     if program is not None and job.gated.program is not None:
-        change = ClusterChange(old, new, _list_sizes(program))
-        is_resized = old.members != new.members and change.old_sizes != _list_sizes(job.gated.program)
+        change = ClusterChange(old, new, list_tested_sizes(program))
+        is_resized = old.members != new.members and change.old_sizes != list_tested_sizes(job.gated.program)
         if is_resized or old.member_names != new.member_names:
             # No failure is inherited, and the durations can only be compared on the same cluster.
             with use_stubs(program.stubs):
                 program = build_program(name, program.data, replace(job.options, arguments=job.gated.program.arguments))
         program = replace(program, cluster_change=change)
     return replace(baseline, subjects=subjects, program=program)
-
-
-def _list_sizes(subject: Subject) -> tuple[int, ...]:
-    """Return the sizes of the clusters on which the gate tests ``subject``."""
-    if subject.procedure != ProcedureName.SCRIPT:
-        return tuple(variant.members for variant in subject.select_clusters())
-    from harness.addons.gate._scripts.program_lab import infer_program_lab  # Most gates do not need the interpreter.
-
-    with suppress(BadInput), use_stubs(subject.stubs):  # The gate reports the problem if it runs the program.
-        return (infer_program_lab(subject).members,)
-    return ()
 
 
 def _describe_cluster(options: GateOptions) -> ClusterSettings:

@@ -20,6 +20,7 @@ from harness.addons.gate.comparison import compare_with_baseline
 from harness.addons.gate.result import MAX_DETAILED_FAILURES, GateMetrics, GateResult, compute_metrics, is_failed_run
 from harness.addons.gate.stages import READING_SECONDS
 from harness.addons.gate.subject import Subject
+from harness.addons.lab.stubs import use_stubs
 from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
@@ -70,6 +71,17 @@ def merge_step_changes(changes: Iterable[StepChanges]) -> StepChanges:
         reported = {(finding.rule, finding.level) for finding in findings}
         findings += [finding for finding in change.findings if (finding.rule, finding.level) not in reported]
     return StepChanges(lines, tuple(findings))
+
+
+def list_tested_sizes(subject: Subject) -> tuple[int, ...]:
+    """Return the sizes of the clusters on which the gate tests ``subject``."""
+    if subject.procedure != ProcedureName.SCRIPT:
+        return tuple(variant.members for variant in subject.select_clusters())
+    from harness.addons.gate._scripts.program_lab import infer_program_lab  # Most gates do not need the interpreter.
+
+    with suppress(BadInput), use_stubs(subject.stubs):  # The gate reports the problem if it runs the program.
+        return (infer_program_lab(subject).members,)
+    return ()
 
 
 def make_baseline_runner(baseline: Subject) -> BaselineRunner:
