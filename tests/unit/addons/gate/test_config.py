@@ -51,7 +51,7 @@ def load_jobs(monkeypatch):
 
     def load(*arguments):
         loaded = []
-        monkeypatch.setattr(gate, "_run_gates", lambda jobs, *_, config: loaded.extend(jobs) or ExitCode.OK)
+        monkeypatch.setattr(gate, "_run_gates", lambda jobs, *_: loaded.extend(jobs) or ExitCode.OK)
         result = ovnswap("gate", *arguments)
         assert result.exit_code == 0, result.output
         return loaded
@@ -121,12 +121,12 @@ def test_cluster_file_supplies_nodes_unless_size_is_stated(project, load_jobs):
 @pytest.mark.parametrize(("members", "code"), [("3", ExitCode.OK), ("5", ExitCode.USAGE)])
 def test_plan_for_another_size_is_rejected(project, monkeypatch, members, code):
     assert ovnswap("plan", "remove", "kube-ovn-control-plane2", "-o", "json", "-f", "plan.json").exit_code == 0
-    monkeypatch.setattr(gate, "_run_gates", lambda *_, config: ExitCode.OK)
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     assert ovnswap("gate", "plan.json", "--members", members).exit_code == code
 
 
 def test_table_of_missing_file_is_error(project, monkeypatch):
-    monkeypatch.setattr(gate, "_run_gates", lambda *_, config: ExitCode.OK)
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     assert ovnswap("gate", "guarded:add").exit_code == ExitCode.OK
     (project / "ops" / "restart.sh").unlink()
     assert "ops/restart.sh" in error_of(ovnswap("gate", "guarded:add"), BadInput).seen
@@ -134,13 +134,13 @@ def test_table_of_missing_file_is_error(project, monkeypatch):
 
 @pytest.mark.parametrize("key", ["guarded:remvoe", "absent.module:remove"])
 def test_table_of_missing_function_is_error(project, monkeypatch, key):
-    monkeypatch.setattr(gate, "_run_gates", lambda *_, config: ExitCode.OK)
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     (project / "ovnswap.toml").write_text(f'[procedures."{key}"]\nmembers = 3\n')
     assert key in error_of(ovnswap("gate", "guarded:remove"), BadInput).seen
 
 
 def test_table_of_other_procedure_is_accepted(project, monkeypatch):
-    monkeypatch.setattr(gate, "_run_gates", lambda *_, config: ExitCode.OK)
+    monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     (project / "ovnswap.toml").write_text('[procedures."guarded:replace"]\nmembers = 3\n')
     assert ovnswap("gate", "guarded:remove").exit_code == ExitCode.OK
 
