@@ -53,11 +53,13 @@ class BrokenCluster:
 class BranchReport:
     """The result of checking the commands that a program did not run on a healthy cluster.
 
-    ``reached_on`` describes each broken cluster on which the program ran some of these commands.
+    ``reached_on`` describes each broken cluster on which the program ran some of these commands. ``calls`` has the
+    function calls that lead to an unreached command, and did not run either.
     """
 
     findings: tuple[LintFinding, ...] = ()
     reached_on: tuple[str, ...] = ()
+    calls: tuple[LintFinding, ...] = ()
 
 
 def list_broken_clusters(spec: ClusterSpec) -> Iterator[BrokenCluster]:
@@ -95,12 +97,11 @@ def check_branches(
     case, only destructive commands are checked.
     """
     text = data.decode(errors="replace")
-    if any(run.has_changed_members for run in runs[:1]) and (rollbacks := tuple(report_helm_rollbacks(path, text))):
-        return BranchReport(rollbacks)
+    rollbacks = tuple(report_helm_rollbacks(path, text)) if any(run.has_changed_members for run in runs[:1]) else ()
     pending = [] if is_export(data) else find_changing_commands(path, text, arguments)
     pending = [command for command in pending if not any(_has_run(command, run) for run in runs)]
     if not pending:
-        return BranchReport()
+        return BranchReport(rollbacks)
     is_branch_selected = bool(arguments) and find_script_branches(text)[0][0] > 0
     if not runs or _find_run_effects(runs[0]) or is_branch_selected:
         # Skip the lines that the lint rules have already checked in the source, including each branch of `case "$1"`.
@@ -137,7 +138,16 @@ def check_branches(
                 reached_on.append(broken.description)
                 findings += [_report_harm(path, command, broken, harm) for command in reached if harm]
     findings += [_report_unreached(path, command, arguments) for command in pending]
-    return BranchReport(tuple(findings), tuple(reached_on))
+    calls = _report_unreached_calls(path, pending, runs, arguments)
+    return BranchReport((*rollbacks, *findings), tuple(reached_on), calls)
+
+
+def _report_unreached_calls(
+    path: Path, commands: Sequence[ChangingCommand], runs: Sequence[ScriptRun], arguments: Sequence[str]
+) -> tuple[LintFinding, ...]:
+    lines_run = frozenset[tuple[str, int]]().union(*(run.lines_run for run in runs))
+    calls = dict.fromkeys(call for command in commands for call in command.calls)
+    return tuple(_report_unreached(path, call, arguments) for call in calls if not call.has_run(lines_run, ()))
 
 
 def _find_run_effects(run: ScriptRun) -> set[Effect]:

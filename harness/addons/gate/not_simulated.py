@@ -7,11 +7,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from harness.addons.gate.gaps import explain_gaps, list_command_gaps
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.formats.program_files import is_program
 from harness.addons.runbooks.formats.source_file import encode_placeholders
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
-from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, unrecognized_line_findings, untried_line_findings
+from harness.addons.runbooks.lint.rules import NOT_TRIED, unrecognized_line_findings, untried_line_findings
 from harness.addons.runbooks.reader import Runbook
 from harness.errors import ExitCode
 from harness.procedures.steps import AwaitNotReady
@@ -34,15 +35,7 @@ def explain_not_simulated(findings: Sequence[LintFinding], refused: Iterable[Uns
 
     ``refused`` lists the commands that a lab could not run, unless ``findings`` already reports them.
     """
-    if command := next((command for command in refused if command.changes or command.decides), None):
-        location = f"line {command.line or '?'}{command.file and f' of {command.file}'}"
-        return f"the lab cannot run {location}: {command.what}"
-    if untried := next((finding for finding in findings if finding.rule == NOT_TRIED), None):
-        return f"line {untried.line} cannot be simulated: {untried.seen} ({untried.why})"
-    if unreached := [finding for finding in findings if finding.rule == NOT_REACHED]:
-        lines = f"line{'s' * (len(unreached) > 1)} {', '.join(str(finding.line) for finding in unreached)}"
-        return f"commands that change the cluster did not run ({lines}); {unreached[0].fix}"
-    return ""
+    return explain_gaps(list_command_gaps(findings, refused, ""))
 
 
 def lint_exit_code(findings: Sequence[LintFinding], *, strict: bool) -> ExitCode:

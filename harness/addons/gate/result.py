@@ -13,12 +13,12 @@ from harness.addons.gate._scripts.bash_check import BashCheck
 from harness.addons.gate.cases.other_releases import OtherReleaseRun
 from harness.addons.gate.cases.selection import ALL_CASES, CaseSelection
 from harness.addons.gate.cluster_matrix import ClusterVariant
-from harness.addons.gate.not_simulated import explain_not_simulated, select_errors
+from harness.addons.gate.gaps import Gap, explain_gaps, list_command_gaps, list_procedure_gaps
+from harness.addons.gate.not_simulated import select_errors
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.symptom import with_symptom
@@ -256,6 +256,10 @@ class GateResult:
     """The new failures that ``approval`` accepts. They are not included in ``failures``."""
     expired_approvals: tuple[str, ...] = ()
     """The location and the reason of each approval that the pull request added for another version of the procedure."""
+    base_unreached_commands: tuple[str, ...] = ()
+    """The commands that the base of a pull request does not reach. They are listed only if the procedure has any."""
+    inherited_gaps: tuple[Gap, ...] = ()
+    approved_gaps: tuple[Gap, ...] = ()
 
     @property
     def is_sample(self) -> bool:
@@ -332,23 +336,29 @@ class GateResult:
         return INCONCLUSIVE if self.inconclusive_reason else PASSED
 
     @property
+    def gaps(self) -> tuple[Gap, ...]:
+        """The untested parts of the procedure, except those that a pull request has inherited or approved."""
+        whole = list_procedure_gaps(
+            self.subject,
+            unexecuted_export=self.unexecuted_export,
+            is_idle=self.is_idle,
+            not_run_reason=self.not_run_reason,
+        )
+        gaps = dict.fromkeys([*list_command_gaps(self.findings, self.refused, self.subject.file), *whole])
+        accepted = {*self.inherited_gaps, *self.approved_gaps}
+        return tuple(gap for gap in gaps if gap not in accepted)
+
+    @property
     def inconclusive_reason(self) -> str:
         """The reason why testing is insufficient to pass, or "" if it is sufficient."""
-        if self.subject.verb == PlanVerb.RECOVER and self.subject.procedure != ProcedureName.SCRIPT:
-            return "the gate cannot simulate a plan that rebuilds a database from a single copy"
-        if reason := explain_not_simulated(self.findings, self.refused):
+        if reason := explain_gaps(self.gaps):
             return reason
-        if self.unexecuted_export:
-            return f"only the steps were tested, as ovnswap apply runs them ({self.unexecuted_export})"
-        if self.is_idle:
-            return (
-                "the program changes only a broken cluster, so no faults were injected; to inject some, run "
-                f"ovnswap rehearse {self.subject.file} --as-is --initial-fault FAULT@NODE --runs N"
-            )
         if is_interrupted(self.incomplete_reason):
             return "the gate was interrupted"
         if self.pull_request is not None and self.pull_request.has_missing_runs:
             return f"the gate stopped after {count_noun(self.runs, 'run')}, because {self.incomplete_reason}"
+        if not self.runs and (self.inherited_gaps or self.approved_gaps):
+            return ""  # The accepted gap is the reason why nothing ran.
         return self._describe_insufficient_runs()
 
     def _describe_insufficient_runs(self) -> str:

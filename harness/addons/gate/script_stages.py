@@ -13,6 +13,7 @@ from pathlib import Path
 
 from harness.addons.gate import corpus_stage, script_campaign
 from harness.addons.gate._exposure import find_exposures
+from harness.addons.gate._scripts.base_branches import list_unreached_commands
 from harness.addons.gate._scripts.controls import ScriptExemptions
 from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
@@ -386,6 +387,13 @@ class _ScriptRunner:
                 script.path, subject.data, script.arguments, runs, spec, should_stop, way=script.way
             )
             result.findings += report.findings
+            if result.pull_request is not None and report.findings:
+                result.findings += report.calls  # A new call of an unreached function is a new branch too.
+                if self.base is not None:
+                    first_case = next(iter(self._results))
+                    result.base_unreached_commands = list_unreached_commands(
+                        self.base.baseline, first_case, should_stop, way=script.way
+                    )
 
     def change_at(self, planned_fault: PlannedFault, lines: Sequence[int]) -> int:
         """Translate the step number of ``planned_fault`` to the number of the script's corresponding cluster change.

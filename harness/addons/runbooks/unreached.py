@@ -9,15 +9,16 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from fnmatch import fnmatchcase
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.addons.cmdline import bash_grammar
+from harness.addons.runbooks._shell_functions import CallGraph, Statement, make_function_key
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.addons.runbooks.formats.source_file import (
     MAX_LINE_BYTES,
@@ -111,6 +112,7 @@ class ChangingCommand:
         is_shell: Whether the command is in a shell script. Only shells report exactly which lines have run.
         is_selected: False if the command belongs to a make target that does not run.
         goal: A make target that runs the command, or "" if none is known.
+        calls: The statements that call the shell function that contains the command, also through other functions.
     """
 
     file: str
@@ -120,6 +122,7 @@ class ChangingCommand:
     is_shell: bool
     is_selected: bool = True
     goal: str = ""
+    calls: tuple[ChangingCommand, ...] = ()
 
     @property
     def is_destructive(self) -> bool:
@@ -207,33 +210,63 @@ def _expand(text: str, variables: Mapping[str, str]) -> str:
 def _scan_shell_scripts(content: str, called: Mapping[str, str]) -> Iterator[ChangingCommand]:
     code = {name: re.sub(r"(?m)^\s*#.*$", "", text) for name, text in {"": content, **called}.items()}
     whole = "\n".join(code.values())
-    variables, mentions = _find_variables(whole), Counter(re.findall(r"[\w.-]+", whole))
+    variables, mentions = _find_variables(whole), set(re.findall(r"[\w.-]+", whole))
+    statements, changes = list[Statement](), list[tuple[Statement, frozenset[Effect]]]()
     for name, text in {"": content, **called}.items():
         is_script = interpreter_command(Path(name), text)[:1] in (["bash"], ["sh"])
-        if name and not (is_script and mentions[Path(name).name]):
+        if name and not (is_script and Path(name).name in mentions):
+            statements.append(Statement(name, "", range(1, 2), name, code[name]))  # Settings may name a function.
             continue
-        for node in _walk_commands(bash_grammar.parse(encode_placeholders(text)).root_node, mentions):
-            source = bash_grammar.node_source(node)
+        for function, node, is_command in _walk_statements(bash_grammar.parse(encode_placeholders(text)).root_node):
+            source, lines = bash_grammar.node_source(node), range(node.start_point.row + 1, node.end_point.row + 2)
+            statements.append(Statement(name, function, lines, " ".join(source.split()), _find_callable_text(source)))
             only_prints = _PRINTS.match(source) and not _overwrites_database(node)
-            if effects := frozenset() if only_prints else find_effects(_expand(source, variables)):
-                lines = range(node.start_point.row + 1, node.end_point.row + 2)
-                yield ChangingCommand(name, lines, " ".join(source.split()), effects, is_shell=True)
+            if is_command and not only_prints and (effects := find_effects(_expand(source, variables))):
+                changes.append((statements[-1], effects))
+    graph = CallGraph(statements)
+
+    @cache
+    def list_calls(function: str) -> tuple[ChangingCommand, ...]:
+        calls = graph.list_calls(function)
+        return tuple(ChangingCommand(call.file, call.lines, call.source, frozenset(), is_shell=True) for call in calls)
+
+    for statement, effects in changes:
+        if graph.is_called(statement.function):
+            calls = list_calls(statement.function)
+            yield ChangingCommand(
+                statement.file, statement.lines, statement.source, effects, is_shell=True, calls=calls
+            )
 
 
-def _walk_commands(root: Node, mentions: Mapping[str, int]) -> Iterator[Node]:
-    """Yield the simple commands in source order, except those in functions that are never called."""
-    nodes = [root]
+def _find_callable_text(source: str) -> str:
+    """Return the parts of a statement that may name a function. ``kubectl ko nb kick`` does not call ``kick``."""
+    substitution = re.search(r"[$<>]\(|`", source)
+    start = substitution.start() if substitution else len(source)
+    words, nested = source[:start], source[start:]
+    if re.match(r'(?:ssh|kubectl|kc?|"?\$\{?(?i:kubectl|kc?)\}?"?) ', words):
+        words = words.split()[0]
+    elif _PRINTS.match(words):
+        words = re.split(r"""["']""", words)[0]
+    return f"{words} {nested}"
+
+
+def _walk_statements(root: Node) -> Iterator[tuple[str, Node, bool]]:
+    """Yield (enclosing function, node, whether it is a command) for the commands and the words between them."""
+    nodes = [("", root)]
     while nodes:
-        node = nodes.pop()
+        function, node = nodes.pop()
         name, body = node.child_by_field_name("name"), node.child_by_field_name("body")
-        if node.type == "function_definition" and name is not None and mentions[bash_grammar.node_source(name)] == 1:
-            continue
         has_heredoc = any(child.type == "heredoc_redirect" for child in node.children)
         is_remote_script = has_heredoc and body is not None and re.search(r"\b(?:ssh|(?:ba)?sh)\b", _source(body))
-        if node.type == "command" or is_remote_script or _overwrites_database(node):
-            yield node
-        else:
-            nodes += reversed(node.children)
+        if node.type == "function_definition" and name is not None:
+            key = make_function_key(bash_grammar.node_source(name))
+            nodes += [(key, child) for child in reversed(node.children) if child != name]
+        elif node.type == "command" or is_remote_script or _overwrites_database(node):
+            yield function, node, True
+        elif node.children:
+            nodes += [(function, child) for child in reversed(node.children)]
+        elif node.is_named and node.type != "comment":
+            yield function, node, False
 
 
 def _overwrites_database(node: Node) -> bool:

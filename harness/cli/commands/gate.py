@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +18,8 @@ from harness.addons.gate.baselines.approvals import (
     apply_approvals,
     parse_approvals,
 )
+from harness.addons.gate.baselines.error import UnusableBaseline
+from harness.addons.gate.baselines.inherited_gaps import inherit_gaps
 from harness.addons.gate.cases.selection import CaseSelection, Shard
 from harness.addons.gate.config import CONFIG_FILE
 from harness.addons.gate.engine import GateSettings
@@ -407,13 +409,21 @@ def _approve(
     baseline = job.baseline
     for result in results:
         compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
-        if settings.pull_request is not None and result.verdict == FAILED:
-            yield _approve_pull_request(result, compared, job, settings)
+        if settings.pull_request is not None:
+            yield _approve_pull_request(_inherit_gaps(result, job, settings.pull_request), compared, job, settings)
         elif compared is not None:
             # Stored approvals cover the plans for the other releases too.
             yield apply_approvals(result, compared, settings.all_profiles, approvals)
         else:
             yield result
+
+
+def _inherit_gaps(result: GateResult, job: GateJob, pull_request: PullRequest) -> GateResult:
+    # A procedure without runs was not compared with its base, so the base may lack it.
+    if job.baseline is not None:
+        with suppress(UnusableBaseline):
+            return inherit_gaps(result, job.baseline.select_baseline(result.subject), pull_request)
+    return result
 
 
 def _approve_pull_request(

@@ -25,7 +25,8 @@ node=kube-ovn-control-plane3
 """
 UNCHECKED = CORRECT.replace(CHECK, "")
 """This script fails only if another member is down."""
-LEFT_PAUSED = CORRECT + "kubectl -n kube-system rollout pause deployment/ovn-central\n"
+PAUSE_ROLLOUT = "kubectl -n kube-system rollout pause deployment/ovn-central\n"
+LEFT_PAUSED = CORRECT + PAUSE_ROLLOUT
 """This script fails without a fault."""
 ANNOTATE = "kubectl annotate node kube-ovn-control-plane2 maintenance=yes\n"
 DELETE_ALL = "kubectl -n kube-system delete pod -l app=ovn-central\n"
@@ -117,6 +118,57 @@ def test_lost_write_is_neither_inherited_nor_approved(tmp_path):
     repository.edit(SCRIPT, "for node", "# Reviewed.\nfor node")
     result = gate(repository, 1, *ONE_RUN)["pullRequest"]
     assert (result["inherited"], result["approvalDigest"]) == ([], None)
+
+
+LIBRARY = """reset_member() {
+  ssh "$1" 'sudo rm -f /etc/origin/ovn/ovn*'
+}
+kick() { kubectl ko "$1" kick "$2"; }
+"""
+SOURCE = '. "$(dirname "$0")/lib.sh"\n'
+RESET = '[ -z "${RESET:-}" ] || reset_member "$node"\n'
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "untested"),
+    [
+        (RESET, f"{ANNOTATE}{RESET}", []),
+        (RESET, f'{RESET}[ -z "${{ALL:-}}" ] || reset_member kube-ovn-control-plane\n', [f"{SCRIPT}:10"]),
+        (RESET, f'{RESET}[ -z "${{ID:-}}" ] || kick nb "$ID"\n', ["runbooks/lib.sh:4", f"{SCRIPT}:10"]),
+        (DELETE, f'{ANNOTATE}[ -z "${{NOW:-}}" ] || {DELETE}', [f"{SCRIPT}:7"]),
+    ],
+    ids=["harmless", "second-call", "call-of-unused-function", "command-no-longer-runs"],
+)
+def test_unreached_branch_is_inherited_but_new_one_is_not(old, new, untested, tmp_path):
+    repository = create_base(tmp_path, CORRECT + SOURCE + RESET, {"runbooks/lib.sh": LIBRARY})
+    repository.edit(SCRIPT, old, new)
+    process = repository.run_script(*ONE_RUN)
+    result = repository.read_results()[0]["pullRequest"]
+    assert (process.returncode != 0, [text.split()[0] for text in result["untested"]]) == (bool(untested), untested)
+    assert "runbooks/lib.sh:2 did not run" in read_visible_summary(repository).partition("[!WARNING]")[2]
+
+
+@pytest.mark.parametrize(("added", "code"), [("# Reviewed.\n", 0), (PAUSE_ROLLOUT, 7)], ids=["comment", "hidden-bug"])
+def test_command_that_is_not_simulated_does_not_hide_later_edit(added, code, tmp_path):
+    repository = create_base(tmp_path, f"{CORRECT}kubectl ko reload || true\necho finished\n")
+    repository.edit(SCRIPT, "echo finished", f"{added}echo finished")
+    assert bool(gate(repository, code, *ONE_RUN)["pullRequest"]["approvalDigest"]) == bool(code)
+
+
+@pytest.mark.essential
+def test_imperfect_script_is_imported_with_one_approval(tmp_path):
+    repository = create_base(tmp_path, CORRECT, {"runbooks/lib.sh": LIBRARY})
+    script = UNCHECKED.replace("control-plane3", "control-plane2") + SOURCE + RESET
+    (repository.project / "runbooks/new.sh").write_text(script)
+    repository.commit()
+    options = (*NODE_LOSS, "--max-stall", "3")
+    gate(repository, 1, *options)
+    listed = read_visible_summary(repository).partition("an approval would accept:")[2]
+    for problem in ("even without a fault", "such as with node-loss", "runbooks/lib.sh:2 did not run"):
+        assert problem in listed
+    approve(repository)
+    result = gate(repository, 0, *options)["pullRequest"]
+    assert (len(result["approved"]), len(result["approvedUntested"])) == (2, 2)
 
 
 def test_approval_of_failure_ends_with_edit_of_read_file(tmp_path):

@@ -81,7 +81,7 @@ def test_lint_and_gate_agree(tmp_path: Path, name: str, line: str, code: ExitCod
         for result in (linted, gated):
             verdict = next(text for text in result.stdout.splitlines() if "inconclusive: " in text)
             assert reason in verdict
-            assert "line 5" in verdict
+            assert f"{name}:5" in verdict
 
 
 def exit_codes(path: str, *options: str) -> tuple[int, int]:

@@ -2,7 +2,7 @@
 
 An approval is a line in a file that is committed and reviewed with the change. Its digest covers both versions of the
 procedure, so the line does not approve any later edit. It never applies to a lint finding that the procedure has
-without a baseline. It applies to failed runs only in a pull request, and never to a lost write.
+without a baseline. It applies to failed runs and gaps only in a pull request, and never to a lost write.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from harness.addons.runbooks.lint import NOTE, LintFinding
 from harness.cluster import Versions
 from harness.errors import BadInput
 from harness.procedures.steps.base import identify_step
+from harness.rehearsal.receipt import is_interrupted
 from harness.util.terminal_text import decode_lenient
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
@@ -85,7 +86,7 @@ def apply_approvals(
 
 
 class PullRequestApproval:
-    """The approval of a pull request's differences and new failures. ``baseline`` is None for a new procedure."""
+    """The approval of a pull request's differences, failures and gaps. ``baseline`` is None for a new procedure."""
 
     def __init__(self, subject: Subject, baseline: Subject | None, settings: GateSettings) -> None:
         assert settings.pull_request is not None, "the settings must be those of a pull request"
@@ -116,14 +117,16 @@ class PullRequestApproval:
 
     def apply(self, result: GateResult) -> GateResult:
         """Return ``result`` as approved, or else with the digest that would approve it, if there is one."""
-        if result.verdict != FAILED or result.pull_request is None or result.pull_request.has_lost_writes:
+        if result.pull_request is None or result.pull_request.has_lost_writes:
             return result
-        approved = _accept_failures(_accept_differences(result))
+        if result.verdict != FAILED and not result.gaps:
+            return result
+        approved = replace(_accept_failures(_accept_differences(result)), approved_gaps=result.gaps)
         if approved.verdict == FAILED:
             return result
         if digest := self._find_digest(_find_required_scope(approved)):
             return replace(approved, approval_digest=digest, approval=self._approvals[digest])
-        if result.pull_request.has_missing_runs:
+        if result.pull_request.has_missing_runs or is_interrupted(result.incomplete_reason):
             return result  # The reviewer has not seen everything that the digest would approve.
         return replace(result, approval_digest=self._digests[_Scope.EVERYTHING], expired_approvals=self._list_expired())
 
@@ -142,6 +145,8 @@ class PullRequestApproval:
 
 
 def _find_required_scope(approved: GateResult) -> _Scope:
+    if approved.approved_gaps:
+        return _Scope.EVERYTHING
     stages = {stage for failure in approved.approved_failures for stage in failure.stages}
     if not stages:
         return _Scope.DIFFERENCES

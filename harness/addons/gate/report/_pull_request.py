@@ -1,9 +1,10 @@
-"""Describe the failures that do not block a pull request, because they are inherited or approved."""
+"""Describe the failures and gaps that do not block a pull request, because they are inherited or approved."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from harness.addons.gate.gaps import Gap
 from harness.addons.gate.result import FAULT_FREE_STAGES, FailureMode, GateResult
 from harness.util.phrases import count_noun
 
@@ -15,13 +16,21 @@ def list_accepted_failures(result: GateResult) -> Iterator[tuple[str, Sequence[F
             yield label, failures
 
 
+def list_accepted_gaps(result: GateResult) -> Iterator[tuple[str, Sequence[Gap]]]:
+    """Yield a heading, such as "2 untested parts approved", and the gaps of each group that is not empty."""
+    for label, gaps in (("inherited", result.inherited_gaps), ("approved", result.approved_gaps)):
+        if gaps:
+            yield f"{count_noun(len(gaps), 'untested part')} {label}", gaps
+
+
 def count_failed_runs(failures: Sequence[FailureMode]) -> str:
     return count_noun(sum(failure.count for failure in failures), "failed run")
 
 
 def describe_accepted_failures(result: GateResult) -> str:
-    """Return a phrase such as "3 failed runs inherited", or "" if no failure is inherited or approved."""
-    return ", ".join(f"{count_failed_runs(failures)} {label}" for label, failures in list_accepted_failures(result))
+    """Return a phrase such as "3 failed runs inherited", or "" if nothing is inherited or approved."""
+    phrases = [f"{count_failed_runs(failures)} {label}" for label, failures in list_accepted_failures(result)]
+    return ", ".join([*phrases, *(heading for heading, _ in list_accepted_gaps(result))])
 
 
 def count_fault_free_failures(result: GateResult) -> int:

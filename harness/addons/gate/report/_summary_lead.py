@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from harness.addons.gate.report._pull_request import count_failed_runs, list_accepted_failures
+from harness.addons.gate.report._pull_request import count_failed_runs, list_accepted_failures, list_accepted_gaps
 from harness.addons.gate.report._verdict import describe_outcome
 from harness.addons.gate.report.text import (
     conclusion_lines,
@@ -18,7 +18,7 @@ from harness.addons.gate.report.text import (
     locate_finding,
     suggest_next_command,
 )
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, FailureMode, GateResult
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, FailureMode, GateResult
 from harness.util.quoting import clean
 
 _MAX_STEP_CHANGES = 5
@@ -34,16 +34,19 @@ def format_lead(result: GateResult) -> Iterator[str]:
         yield from _format_cause(result)
         if 0 < len(result.step_changes) <= _MAX_STEP_CHANGES:
             yield from ("", "Changed steps:", *_format_code([*map(clean, result.step_changes)], "diff"))
-        if approval := format_approval(result):
-            yield from _format_code(approval, "text")
     elif result.verdict == INCONCLUSIVE:
         yield f"- {_escape_text(suggest_next_command(result))}"
     else:
         yield from (f"- {_escape_text(line)}" for line in conclusion_lines(result))
+    if result.verdict != PASSED and (approval := format_approval(result)):
+        yield from _format_code(approval, "text")
     for label, failures in list_accepted_failures(result):
         heading = f"**{count_failed_runs(failures)} {label}.** This does not block the change. The worst failure:"
         yield ""
         yield from (f"> {line}".rstrip() for line in ("[!WARNING]", heading, "", *_format_failure(result, failures[0])))
+    for heading, gaps in list_accepted_gaps(result):
+        yield from ("", "> [!WARNING]", f"> **{heading}.** This does not block the change.", ">")
+        yield from (f"> - {_escape_text(gap.description)}" for gap in gaps)
 
 
 def _format_cause(result: GateResult) -> Iterator[str]:

@@ -12,7 +12,7 @@ from html import escape
 from pathlib import Path
 
 from harness.addons.gate.report._exposure import format_exposures
-from harness.addons.gate.report._pull_request import list_accepted_failures
+from harness.addons.gate.report._pull_request import list_accepted_failures, list_accepted_gaps
 from harness.addons.gate.report._summary_lead import format_lead
 from harness.addons.gate.report._verdict import list_run_warnings
 from harness.addons.gate.report.text import (
@@ -90,6 +90,9 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             yield _annotation(
                 "warning", result, worst.line, f"{label} failure", message[:MAX_MESSAGE_LENGTH], worst.file
             )
+        for heading, gaps in list_accepted_gaps(result):
+            message = "\n".join(clean(gap.description) for gap in gaps)[:MAX_MESSAGE_LENGTH]
+            yield _annotation("warning", result, gaps[0].line, heading, message, gaps[0].file)
         if result.waived_steps:
             level = "error" if result.has_unaccepted_waiver else "warning"
             yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
@@ -193,7 +196,7 @@ def _format_details(result: GateResult) -> Iterator[str]:
         yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
         for finding in result.findings:
             yield (
-                f"| {finding.line} | `{finding.rule}` | {finding.level} | "
+                f"| {_locate_in_table(result, finding)} | `{finding.rule}` | {finding.level} | "
                 f"{_escape_cell(finding.seen)} | {_escape_cell(finding.fix)} |"
             )
     yield from ("", "</details>")
@@ -219,6 +222,11 @@ def _format_details(result: GateResult) -> Iterator[str]:
     if hidden := result.failures[MAX_SHOWN_FAILURES:]:
         yield from ("", f"See gate.json for {count_noun(len(hidden), 'more failure mode')}.")
     yield from ("", f"verdict: {format_verdict(result.verdict)}")
+
+
+def _locate_in_table(result: GateResult, finding: LintFinding) -> str:
+    is_in_library = bool(result.subject.file) and finding.file != result.subject.file
+    return _escape_cell(f"{finding.file}:{finding.line}") if is_in_library else str(finding.line)
 
 
 def _code_block(lines: Sequence[str]) -> list[str]:

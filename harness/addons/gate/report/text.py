@@ -27,6 +27,7 @@ from harness.addons.gate.report._pull_request import (
     count_fault_free_failures,
     describe_accepted_failures,
     list_accepted_failures,
+    list_accepted_gaps,
 )
 from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
 from harness.addons.gate.report._verdict import describe_outcome, describe_tested, list_pass_remarks, list_run_warnings
@@ -121,7 +122,7 @@ def _evidence_lines(result: GateResult) -> Iterator[str]:
 
 
 def format_accepted_failures(result: GateResult, limit: int = MAX_SHOWN_FAILURES) -> Iterator[str]:
-    """Yield a warning for the inherited failures and for the approved ones, each with the ``limit`` worst."""
+    """Yield a warning for the inherited failures and the approved ones, each with the ``limit`` worst, and for gaps."""
     for label, failures in list_accepted_failures(result):
         yield f"WARNING: {count_failed_runs(failures)} {label}"
         for failure in failures[:limit]:
@@ -129,6 +130,9 @@ def format_accepted_failures(result: GateResult, limit: int = MAX_SHOWN_FAILURES
             yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
         if hidden := failures[limit:]:
             yield f"  more: use -o json to list {count_noun(len(hidden), 'more failure mode')}"
+    for heading, gaps in list_accepted_gaps(result):
+        yield f"WARNING: {heading}"
+        yield from (f"  {clean(gap.description)}" for gap in gaps)
 
 
 def locate_failure(result: GateResult, failure: FailureMode) -> str:
@@ -359,6 +363,9 @@ def _list_approvable(result: GateResult) -> Iterator[str]:
         yield f"{locate_failure(result, failure)}: {problem} ({', '.join(facts)})"
     yield from (f"{locate_finding(result, finding)}: {finding.rule}: {finding.seen}" for finding in result.errors)
     yield from result.regressions
+    yield from (f"untested: {gap.description}" for gap in result.gaps)
+    if any(not gap.unreached_command for gap in result.gaps):
+        yield "untested: everything that follows, including a quorum loss and the final state"
 
 
 def list_verdict_limits(result: GateResult) -> list[str]:
@@ -377,7 +384,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
         limits.append(f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}{skipped}")
     if result.approval:
-        approved = "change" if result.approved_failures else "difference from the baseline"
+        approved = "change" if result.approved_failures or result.approved_gaps else "difference from the baseline"
         limits.append(f"the {approved} is approved in {result.approval}")
     if tested := describe_tested(result):
         limits.append(f"tested with {tested.text}")
@@ -704,6 +711,10 @@ def _pull_request_data(result: GateResult) -> dict[str, Any] | None:
         "casesDigest": result.pull_request.cases_digest,
         "inherited": [_failure_data(result, failure) for failure in result.inherited_failures],
         "approved": [_failure_data(result, failure) for failure in result.approved_failures],
+        "untested": [gap.description for gap in result.gaps],
+        "inheritedUntested": [gap.description for gap in result.inherited_gaps],
+        "approvedUntested": [gap.description for gap in result.approved_gaps],
+        "expiredApprovals": list(result.expired_approvals),
         "approvalDigest": result.approval_digest or None,
         "approval": result.approval or None,
     }

@@ -92,6 +92,32 @@ def test_lint_rejects_script_that_only_mentions_destructive_commands(tmp_path: P
     assert ovnswap("lint", write(tmp_path, text)).exit_code == ExitCode.USAGE
 
 
+LIBRARY = """kick() { kubectl ko "$1" kick "$2"; }
+evict() { kick nb "$1"; }
+db::wipe() { ssh "$1" rm -rf /etc/origin/ovn; }
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "lines"),
+    [
+        ("true  # Do not evict or kick.", []),
+        ('log "about to kick"\nkubectl ko sb kick "$(cat id)"', []),
+        ("evict 1a2b", [1]),
+        ("trap 'evict 1a2b' ERR", [1]),
+        ("retry kick sb 1a2b", [1]),
+        ('echo "result: $(kick sb 1a2b)"', [1]),
+        ("ACTION=evict\n$ACTION 1a2b", [1]),
+        ('do_remove() { evict 1a2b; }\n"do_$1"', [1]),
+        ("db::wipe node1", [3]),
+    ],
+)
+def test_library_function_is_searched_only_if_it_may_be_called(tmp_path: Path, text: str, lines: list[int]) -> None:
+    write(tmp_path, LIBRARY, "lib.sh")
+    path = Path(write(tmp_path, f'#!/bin/bash\n. "$(dirname "$0")/lib.sh"\n{text}'))
+    assert [command.lines[0] for command in find_changing_commands(path, path.read_text()) if command.file] == lines
+
+
 @pytest.mark.slow
 @needs_sandbox
 def test_gate_is_inconclusive_if_first_make_target_only_makes_backups(tmp_path: Path) -> None:

@@ -50,7 +50,7 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate import OLD_NODE, SINGLE_RUN, UPSTREAM, exported, upstream
 from tests.support.lint_samples import ADD_RUNBOOK
-from tests.support.messages import mentions, numbers_in
+from tests.support.messages import mentions
 from tests.support.paths import RUNBOOKS_DIR
 from tests.support.runbook_samples import SCRIPT
 
@@ -172,7 +172,7 @@ def test_line_that_cannot_be_simulated_prevents_pass() -> None:
     (subject,) = subjects_from_file(careful.encode(), "a.md")
     result = gate_runbook(subject, SINGLE_RUN)
     assert (result.verdict, result.failures) == (INCONCLUSIVE, ())
-    assert subject.first_untestable_line in numbers_in(result.inconclusive_reason)
+    assert f"a.md:{subject.first_untestable_line}" in result.inconclusive_reason
     late = UPSTREAM + "\n```\nkubectl -n dev scale deploy ovn-central --replicas=2\n```\n"
     (subject,) = subjects_from_file(late.replace("wait pod", "wait -n prod pod").encode(), "a.md", sizes=(3,))
     result = gate_runbook(subject, SINGLE_RUN)

@@ -11,6 +11,7 @@ from harness.addons.gate.baselines.approvals import PullRequestApproval, apply_a
 from harness.addons.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
 from harness.addons.gate.baselines.fault_mapping import map_faults
 from harness.addons.gate.baselines.inheritance import explain_new_failure
+from harness.addons.gate.baselines.inherited_gaps import inherit_gaps
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.github import format_annotations, format_job_summary
 from harness.addons.gate.report.junit import format_junit
@@ -20,11 +21,14 @@ from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.addons.gate.settings import PullRequest
 from harness.addons.gate.stages import StageCase, build_stages
 from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
+from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
 from harness.cluster.event_tags import Outage
 from harness.cluster.runs.explanation import Explanation
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
 from harness.util.tagged_text import tag
@@ -36,6 +40,8 @@ VARIANT = SUBJECT.select_clusters()[0]
 CASE = Case(PlanRequest("guarded", "remove", "old"))
 SETTINGS = GateSettings(budget=1000, pull_request=PullRequest())
 OLD, NEW = (Subject("a.md", "remove", file="a.md", data=data) for data in (b"old", b"new"))
+ALL_FAILURES_DIGEST = "84aaab8047df2e20"
+"""The widest digest that ovnswap 0.8.0 printed for the change from ``OLD`` to ``NEW``."""
 
 
 def generate_faults():
@@ -227,7 +233,7 @@ def test_one_digest_accepts_every_kind_of_failure_that_summary_lists():
     [
         ("503b90641b3145a3", [PASSED, FAILED, FAILED]),
         ("d160835b3ca62928", [PASSED, PASSED, FAILED]),
-        ("84aaab8047df2e20", [PASSED, PASSED, PASSED]),
+        (ALL_FAILURES_DIGEST, [PASSED, PASSED, PASSED]),
     ],
     ids=["differences", "fault-free-failures", "all-failures"],
 )
@@ -254,6 +260,68 @@ def test_approval_covers_neither_lost_write_nor_other_cluster():
     assert approve(failed, digest, replace(NEW, member_counts=(5,))).verdict == FAILED
     lost = gate(lambda case: violate("P2", "S17", case=case) if case.hits else succeed(case))
     assert approve(lost, digest).verdict == FAILED
+
+
+UNREACHED = build_line_finding(NOT_REACHED, "lib/steps.sh", 31, "kubectl ko sb kick 1a2b", "pass arguments")
+GAPS = {
+    "unreached": {"findings": (UNREACHED,)},
+    "not-tried": {"findings": (build_line_finding(NOT_TRIED, "lib/steps.sh", 31, "kubectl edit x", "stub it"),)},
+    "refused": {"refused": (UnsupportedCommand("aws ec2 stop", 31, changes=True, decides=False, file="lib/steps.sh"),)},
+    "idle": {"is_idle": True, "stages": ()},
+    "not-run": {"not_run_reason": "it changes nothing", "stages": ()},
+    "export": {"unexecuted_export": "unknown module"},
+}
+
+
+@pytest.mark.parametrize("name", GAPS)
+def test_only_current_digest_approves_gap(name):
+    result = replace(gate(), subject=NEW, **GAPS[name])
+    offered = approve(result)
+    assert offered.verdict == INCONCLUSIVE
+    assert f"untested: {result.gaps[0].description}" in format_job_summary([offered])
+    assert approve(result, offered.approval_digest).verdict == PASSED
+    assert approve(result, ALL_FAILURES_DIGEST).verdict == INCONCLUSIVE
+
+
+@pytest.mark.parametrize("name", GAPS)
+def test_gap_is_inherited_unless_untested_code_or_arguments_changed(name, tmp_path):
+    (path := tmp_path / "a.sh").write_text("first\n")
+    base = Subject("a.sh", "remove", file=str(path), data=path.read_bytes())
+
+    def inherit(**changes):
+        return inherit_gaps(replace(gate(), subject=replace(base, **changes), **GAPS[name]), base, PullRequest())
+
+    assert inherit(data=b"# Reviewed.\nfirst\n").verdict == PASSED
+    assert inherit(data=b"first\nsecond\n").verdict == INCONCLUSIVE
+    assert inherit(arguments=("--force",)).verdict == INCONCLUSIVE
+
+
+def test_unreached_command_is_inherited_only_as_often_as_base_has_it():
+    result = replace(gate(), subject=NEW, findings=(UNREACHED,), base_unreached_commands=(UNREACHED.seen,))
+    assert inherit_gaps(result, OLD, PullRequest()).verdict == PASSED
+    twice = replace(result, findings=(UNREACHED, replace(UNREACHED, line=40)))
+    assert [gap.line for gap in inherit_gaps(twice, OLD, PullRequest()).gaps] == [40]
+
+
+@pytest.mark.parametrize("name", ["unreached", "not-tried", "refused"])
+def test_every_format_names_file_and_line_of_gap_before_and_after_approval(name):
+    result = replace(gate(), subject=NEW, **GAPS[name])
+    assert "lib/steps.sh:31" in result.inconclusive_reason
+    results = [approve(result, approve(result).approval_digest)]
+    lines = (format_gate_report(results), format_gate_report(results, details=False), format_annotations(results))
+    visible_summary = format_job_summary(results).partition("<details>")[0]
+    for report in (*map("\n".join, lines), visible_summary, format_junit(results), render(gate_page(results))):
+        assert "1 untested part approved" in report
+        assert "lib/steps.sh:31" in report
+
+
+def test_incomplete_gate_is_neither_inherited_nor_approved():
+    digest = approve(gate(stall)).approval_digest
+    for incomplete in (gate(budget=20), replace(gate(), incomplete_reason=INTERRUPTED)):
+        result = replace(incomplete, subject=NEW, findings=(UNREACHED,))
+        assert not approve(result).approval_digest
+        assert approve(result, digest).verdict == INCONCLUSIVE
+        assert inherit_gaps(result, NEW, PullRequest()).verdict == INCONCLUSIVE
 
 
 def test_summary_shows_name_of_procedure_as_text():

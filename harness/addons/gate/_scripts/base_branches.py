@@ -1,0 +1,44 @@
+"""Find the commands that the base of a pull request does not reach either."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from harness.addons.gate._scripts.program_lab import infer_program_lab
+from harness.addons.gate.branches import check_branches
+from harness.addons.gate.script_campaign import Script
+from harness.addons.gate.subject import Subject
+from harness.addons.lab.stubs import use_stubs
+from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.cluster.procedure_names import ProcedureName
+from harness.errors import BadInput
+from harness.rehearsal.case import Case
+
+
+def list_unreached_commands(
+    baseline: Subject, case: Case, should_stop: Callable[[], bool], *, way: str
+) -> tuple[str, ...]:
+    """Return the text of each destructive command that ``baseline`` does not run, and of the calls that lead to it.
+
+    ``case`` is the procedure's first fault-free case, and ``way`` is its required execution method. The text of the
+    base is not enough, because a pull request may move a command that used to run into a branch that never does.
+    """
+    if baseline.is_plan:
+        return ()
+    path, case, spec = Path(baseline.file), baseline.to_own_cluster(case), None
+    try:
+        with use_stubs(baseline.stubs):
+            if baseline.procedure == ProcedureName.SCRIPT:
+                script = Script(path, baseline.arguments, baseline.data, way)
+                spec = replace(infer_program_lab(baseline), versions=case.spec.versions)
+            else:
+                script = Script.from_procedure(path, baseline.data, baseline.verb)
+            run = script.run(replace(case, spec=spec or case.spec), should_stop)
+            report = check_branches(path, baseline.data, script.arguments, [run], spec, should_stop, way=script.way)
+    except BadInput:
+        return ()
+    if should_stop():  # An interrupted run leaves commands unreached that the base does run.
+        return ()
+    return tuple(finding.seen for finding in (*report.findings, *report.calls) if finding.rule == NOT_REACHED)
