@@ -127,6 +127,7 @@ def run(
         unobserved=unobserved,
         switch_restarts=session.observer.read_switch_restarts(),
         unplanned_stops=tuple(stop_detector.stops),
+        unlisted_periods=tuple(recorder.unlisted_log.periods),
     )
 
 

@@ -17,11 +17,15 @@ from harness.cluster.runs.pod_stops import PodStop, StopReason, read_pod_stops
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun, RunSummary
+from harness.rehearsal.timeline import NewLeaderEvent
 from harness.runner.recorder import RunRecorder
-from harness.util.tagged_text import tag
+from harness.runner.unlisted_leader import UnlistedLeaderLog, UnlistedPeriod
+from harness.util.tagged_text import find_tag, tag
 
 MIN_LOGGED_STALL_SECONDS = 3.0
 """The length above which a stall is logged. The client writes once per second, so a shorter gap is normal."""
+MAX_POLL_DELAY = 5.0
+"""The seconds after the end of a stall in which a poll may still be the first to find the leader that ended it."""
 _POD_STOP_MESSAGES = {
     StopReason.ROLLOUT: "Kubernetes replaces the ovn-central pod on {node} (rollout)",
     StopReason.SCALE_DOWN: "Kubernetes deletes the ovn-central pod on {node} (scale-down)",
@@ -41,6 +45,7 @@ class ImpactEvent(Enum):
     WRITES_STILL_STOPPED = auto()
     POD_STOPPED = auto()
     FAULT_REPAIRED = auto()
+    LEADER_UNLISTED = auto()
 
 
 def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None = None) -> RunSummary:
@@ -50,19 +55,42 @@ def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None =
         if recorder is not None:
             lab.overhear(recorder.record_message)
         run = RehearsalRun(case, lab, tape, recorder)
+        unlisted_log = UnlistedLeaderLog()
+        run.send_views_to(unlisted_log.observe)
         run.execute()
         summary = run.summary(cpu_start, tell=True)
         assert run.history is not None, "a finished run has a write history"
-        return add_impact_events(summary, run.history, read_pod_stops(lab) or ())
+        return add_impact_events(summary, run.history, read_pod_stops(lab) or (), unlisted_periods=unlisted_log.periods)
 
 
-def add_impact_events(summary: RunSummary, history: History, pod_stops: Sequence[PodStop]) -> RunSummary:
-    """Return ``summary`` with the stalls in ``history``, the ``pod_stops`` and the lab's repair in its event log."""
-    events = [*summary.story, *_list_pod_events(pod_stops, since=history.started), *_list_stall_events(history)]
+def add_impact_events(
+    summary: RunSummary,
+    history: History,
+    pod_stops: Sequence[PodStop],
+    *,
+    unlisted_periods: Sequence[UnlistedPeriod] = (),
+) -> RunSummary:
+    """Return ``summary`` with the stalls in ``history``, the ``pod_stops`` and the lab's repair in its event log.
+
+    ``unlisted_periods`` adds the cause of the stalls in which the clients did not list a leader.
+    """
+    events = [(at, _mark_late_poll(at, message, history)) for at, message in summary.story]
+    events += [*_list_pod_events(pod_stops, since=history.started), *_list_stall_events(history)]
+    events += [(period.start, tag(period.problem, ImpactEvent.LEADER_UNLISTED)) for period in unlisted_periods]
     if summary.repaired_at is not None:
         message = "the lab undoes the fault, which would need a repair in a real cluster"
         events.append((summary.repaired_at, tag(message, ImpactEvent.FAULT_REPAIRED)))
     return replace(summary, story=tuple(sorted(events, key=lambda event: event[0])))
+
+
+def _mark_late_poll(at: float, message: str, history: History) -> str:
+    """Explain why a new leader appears after the writes have resumed. Return any other ``message`` unchanged."""
+    if (event := find_tag(message, NewLeaderEvent)) is None:
+        return message
+    stalls = history.stalls(event.database, MIN_LOGGED_STALL_SECONDS)
+    if any(end < at <= end + MAX_POLL_DELAY for _, end in stalls):
+        return tag(f"{message} (elected since the previous poll)", event)
+    return message
 
 
 def _list_pod_events(pod_stops: Sequence[PodStop], since: float) -> Iterator[tuple[float, str]]:
@@ -87,7 +115,7 @@ def _list_stall_events(history: History) -> Iterator[tuple[float, str]]:
     for database in DATABASES:
         last_write = history.last_acknowledgement(database)
         for start, end in _drop_overlaps(history.stalls(database, MIN_LOGGED_STALL_SECONDS)):
-            yield start, tag(f"{database}: writes stop", ImpactEvent.WRITES_STOPPED)
+            yield start, tag(f"{database}: last write before a stall", ImpactEvent.WRITES_STOPPED)
             if end <= last_write:
                 yield end, tag(f"{database}: writes resume after {end - start:,.0f} s", ImpactEvent.WRITES_RESUMED)
             else:

@@ -159,6 +159,8 @@ class RunSummary:
     """The time at which the lab undid a permanent fault, for example by powering on a lost node."""
     stalls_until_repair: bool = False
     """Whether writes had not resumed by themselves at ``repaired_at``, so ``stalls`` is only a lower bound."""
+    stalls_until_rerun: bool = False
+    """Whether the longest stall ended only after the operator had rerun the command and changed the cluster."""
 
     @property
     def stall_without_backoff(self) -> float:
@@ -250,6 +252,8 @@ class RehearsalRun:
         """The pending steps of a user's procedure, while its run is unfinished."""
         self._has_lost_quorum_permanently = False
         self._repaired_at: float | None = None
+        self._rerun_times: list[float] = []
+        """The start of each rerun that was not refused."""
         self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
 
@@ -257,6 +261,10 @@ class RehearsalRun:
         """Continue this run with the faults of ``case``. Call this before the first of those faults is due."""
         self._case = case
         self._injector.switch_case(case)
+
+    def send_views_to(self, observer: Callable[[ClusterView], None]) -> None:
+        """Pass each view that the run polls to ``observer``."""
+        self._timeline.on_view = observer
 
     @property
     def history(self) -> History | None:
@@ -404,6 +412,8 @@ class RehearsalRun:
                 # Before the second retry, end the faults. The plan may be waiting for a machine that is down.
                 self._heal()
             action = "runs the same command again"
+            if self._request.mend and not self._case.wanted.mend:
+                action = "runs the command again with --reconcile"
             if self._export_operator is not None and self._export_operator.resume_command:
                 action = f"runs {self._export_operator.resume_command}"
             elif self._export_operator is not None:
@@ -417,8 +427,11 @@ class RehearsalRun:
                 # partially applied change, so resume with the built-in procedure.
                 self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)
                 action = "runs ovnswap resume --procedure guarded"
-            self._timeline.log_event(self._lab.now(), f"the operator {action}")
+            started = self._lab.now()
+            self._timeline.log_event(started, f"the operator {action}")
             self._attempt()
+            if self._outcomes[-1] != "refused":
+                self._rerun_times.append(started)
 
     def _retry_refused(self) -> None:
         """Rerun a refused command if it is allowed now that faults and other operators have stopped.
@@ -584,6 +597,7 @@ class RehearsalRun:
             switch_restarts=self._oracle.observer.read_switch_restarts(),
             repaired_at=self._repaired_at,
             stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(self._history, self._repaired_at),
+            stalls_until_rerun=_is_longest_stall_lasting(self._history, self._rerun_times),
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:
@@ -616,6 +630,15 @@ def _has_lasting_stall(history: History, at: float) -> bool:
     """
     gaps = (gap for database in DATABASES for gap in history.stalls(database, SELF_RECOVERY_SECONDS))
     return any(start + SELF_RECOVERY_SECONDS <= at <= end for start, end in gaps)
+
+
+def _is_longest_stall_lasting(history: History, times: list[float]) -> bool:
+    """Return whether the longest stall still lasted at one of ``times``, after enough time to recover by itself."""
+    if not times:
+        return False
+    gaps = (gap for database in DATABASES for gap in history.stalls(database, SELF_RECOVERY_SECONDS))
+    start, end = max(gaps, key=lambda gap: gap[1] - gap[0], default=(0.0, 0.0))
+    return any(start + SELF_RECOVERY_SECONDS <= at <= end for at in times)
 
 
 def _has_running_majority(view: ClusterView) -> bool:

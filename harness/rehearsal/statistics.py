@@ -14,10 +14,11 @@ from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
 from harness.invariants.base import Violation, find_invariant_id
 from harness.rehearsal.case import Case
 from harness.rehearsal.cell_results import CellResults, RunResult
+from harness.rehearsal.exempt_damage import ExemptDamage, classify_damage
 from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.skipped_handovers import SkippedHandovers
-from harness.rehearsal.worst_stalls import WorstStalls
+from harness.rehearsal.worst_stalls import Stall, WorstStalls, select_worse
 from harness.util.tagged_text import find_tag
 
 FaultStepCombination = tuple[int, str]
@@ -75,6 +76,8 @@ class RehearsalTally:
             no effect are left out.
         worst_stalls: The worst write stalls, with and without the interference of another actor.
         passed_with_quorum_loss: The number of runs that passed although a fault caused quorum loss.
+        worst_quorum_loss: The longest time without quorum in those runs.
+        exempt_damage: The names of the faults of the exempt runs, by the worst damage of each run.
         exposure_cost: The results of the runs whose fault hit a member while no failure could be tolerated.
         skipped_handovers: The runs that deleted the pods of a surging ovs-ovn DaemonSet.
         skipped_steps: The procedure's own steps that a handover to the guarded procedure skipped in any run.
@@ -91,6 +94,8 @@ class RehearsalTally:
         self.worst: dict[str, WorstValue] = {}
         self.worst_stalls = WorstStalls()
         self.passed_with_quorum_loss = 0
+        self.worst_quorum_loss: Stall | None = None
+        self.exempt_damage: dict[ExemptDamage, set[str]] = {}
         self.exposure_cost = FailureCost()
         self.skipped_handovers = SkippedHandovers()
         self.skipped_steps: set[str] = set()
@@ -142,11 +147,14 @@ class RehearsalTally:
             self._update_worst(summary)
         if summary.verdict in (Verdict.DONE, Verdict.REFUSED) and _has_lost_quorum(summary):
             self.passed_with_quorum_loss += 1
+            loss = Stall(summary.without, summary.case, needs_repair=summary.ends_without_quorum)
+            self.worst_quorum_loss = select_worse(self.worst_quorum_loss, loss)
         if summary.has_failed:
             self.by_invariant.update(violated_invariants(summary))
             self._add_failure(summary, name, summary.reasons[0], "", self._failures)
         elif summary.verdict is Verdict.LAID:
             explanation, first = summary.reasons[:2]
+            self.exempt_damage.setdefault(classify_damage(summary), set()).add(name)
             self._add_failure(summary, name, first, explanation, self._attributed_failures)
 
     def _update_worst(self, summary: RunSummary) -> None:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import dataclass
+
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.event_tags import Outage, StepEvent
 from harness.cluster.recording import MarkKind
@@ -11,6 +14,13 @@ from harness.runner import Progress
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import Observer
 from harness.util.tagged_text import tag
+
+
+@dataclass(frozen=True, slots=True)
+class NewLeaderEvent:
+    """The tag of the event in which a poll finds a new leader of ``database``."""
+
+    database: Database
 
 
 class Timeline:
@@ -23,6 +33,8 @@ class Timeline:
         self._view: ClusterView | None = None
         self._leaders: dict[Database, str | None] = {}
         self.events: list[tuple[float, str]] = []
+        self.on_view: Callable[[ClusterView], None] | None = None
+        """A further observer of each view."""
         observer.monitor.context.hear = lambda at, message: self.log_event(at, message, MarkKind.BAD)
         if recorder is not None:
             observer.send_quorum_to(recorder)
@@ -75,10 +87,15 @@ class Timeline:
         view = with_lab_reports(view)
         if self._recorder is not None:
             self._recorder.observe(view)
+        if self.on_view is not None:
+            self.on_view(view)
         for database in DATABASES:
             pair = view.leader(database)
             leader = pair[0] if pair is not None else None
             if database in self._leaders and leader != self._leaders[database]:
-                text = f"{database}: new leader {leader}" if leader else tag(f"{database}: no leader", Outage.NO_LEADER)
+                if leader:
+                    text = tag(f"{database}: new leader {leader}", NewLeaderEvent(database))
+                else:
+                    text = tag(f"{database}: no leader", Outage.NO_LEADER)
                 self.log_event(view.at, text, MarkKind.RAFT)
             self._leaders[database] = leader

@@ -30,17 +30,19 @@ class Stall:
     """The longest write stall of one run, in nb or sb.
 
     ``needs_repair`` is true if quorum or the writes did not return by themselves. The lab then ended the stall by
-    undoing a permanent fault or by ending the run, so ``seconds`` is only a lower bound.
+    undoing a permanent fault or by ending the run, so ``seconds`` is only a lower bound. ``needs_rerun`` is true if the
+    stall ended only after the simulated operator had rerun the command.
     """
 
     seconds: float
     case: Case
     needs_repair: bool = False
+    needs_rerun: bool = False
 
     @classmethod
     def from_summary(cls, summary: RunSummary) -> Stall:
         needs_repair = summary.ends_without_quorum or summary.stalls_until_repair
-        return cls(max(summary.stalls), summary.case, needs_repair=needs_repair)
+        return cls(max(summary.stalls), summary.case, needs_repair=needs_repair, needs_rerun=summary.stalls_until_rerun)
 
     @property
     def rank(self) -> tuple[bool, float, str, str]:
@@ -62,10 +64,11 @@ class WorstStalls:
             return
         stall = Stall.from_summary(summary)
         if any(catalogue.get_fault(hit.trouble).hands in OTHER_ACTOR_FAULTS for hit in summary.case.hits):
-            self.with_other_actor = _select_worse(self.with_other_actor, stall)
+            self.with_other_actor = select_worse(self.with_other_actor, stall)
         else:
-            self.with_fault = _select_worse(self.with_fault, stall)
+            self.with_fault = select_worse(self.with_fault, stall)
 
 
-def _select_worse(previous: Stall | None, stall: Stall) -> Stall:
+def select_worse(previous: Stall | None, stall: Stall) -> Stall:
+    """Return the worse of two stalls."""
     return stall if previous is None or stall.rank > previous.rank else previous

@@ -47,7 +47,14 @@ from harness.report.rehearsal_parts.brief import (
     list_omissions,
 )
 from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_lines, summarize_exposure
-from harness.report.rehearsal_parts.stalls import describe_exempt_runs, list_stall_warnings, stall_data, stall_lines
+from harness.report.rehearsal_parts.stalls import (
+    describe_exempt_runs,
+    format_stall,
+    list_stall_warnings,
+    name_faults,
+    stall_data,
+    stall_lines,
+)
 from harness.report.switch_text import format_switch_facts, serialize_restarts
 from harness.report.tested_releases import format_releases, list_release_remarks, serialize_releases
 from harness.report.wording import format_count
@@ -317,7 +324,10 @@ def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
 
 
 def _describe_quorum_losses(tally: RehearsalTally) -> str:
-    return f"the fault caused quorum loss in {tally.passed_with_quorum_loss} of the runs that did not fail"
+    text = f"quorum loss in {format_count(tally.passed_with_quorum_loss, 'run')} that did not fail"
+    if (worst := tally.worst_quorum_loss) is None:
+        return text
+    return f"{text} (worst: {name_faults(worst)}, {format_stall(worst)})"
 
 
 def _suggest_next_command(rehearsal: Rehearsal) -> str:

@@ -23,6 +23,7 @@ from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
+from harness.runner.unlisted_leader import UnlistedPeriod
 from harness.runner.unplanned_stops import StopCause, UnplannedStop
 from harness.runner.write_probe import ProbeHistory, probe_failure
 from harness.util.quoting import clean
@@ -41,6 +42,7 @@ class RunOutcome:
         unobserved: The start and end of each period in which a database's quorum was unknown.
         switch_restarts: The restarts of the ovs-ovn pods, or None if they were not measured.
         unplanned_stops: The members that stopped although no step stopped them.
+        unlisted_periods: The periods in which a write client's OVN_DB_IPS did not list a leader.
     """
 
     plan: Plan
@@ -60,6 +62,7 @@ class RunOutcome:
     unobserved: Mapping[Database, Sequence[tuple[float, float]]] = field(default_factory=dict)
     switch_restarts: SwitchRestarts | None = None
     unplanned_stops: tuple[UnplannedStop, ...] = ()
+    unlisted_periods: tuple[UnlistedPeriod, ...] = ()
 
     @property
     def failures(self) -> tuple[str, ...]:
@@ -117,6 +120,7 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         lines += ["lab:     this run used a lab; use --backend kube to change a real cluster"]
     if run.error is None:  # The steps have changed the cluster, even if the final check fails.
         lines += [f"next:    {clean(note)}" for note in select_notes(run.plan.notes, NoteTiming.AFTER)]
+    lines += _unlisted_leader_lines(run)
     if run.history is not None:
         lines += client_lines(run.history, run.end)
     if run.lowest_tolerance:
@@ -170,6 +174,17 @@ def _unplanned_stop_lines(stops: Sequence[UnplannedStop]) -> list[str]:
         when = f"during step {first.step}" + (f" and {format_count(len(later), 'more time')}" if later else "")
         lines.append(f"warning: the member on {clean(first.node)} stopped unexpectedly {when}: {cause}")
     return lines
+
+
+def _unlisted_leader_lines(run: RunOutcome) -> list[str]:
+    """Format the stall of a write client that did not list a leader."""
+    if not run.unlisted_periods:
+        return []
+    seconds = sum(period.end - period.start for period in run.unlisted_periods)
+    line = f"STALL:   for about {seconds:.0f} s of the run: {clean(run.unlisted_periods[0].problem)}"
+    if isinstance(run.history, ProbeHistory):
+        line += ". The stalls below omit this, because the probe does not use OVN_DB_IPS"
+    return [line]
 
 
 def _unobserved_lines(run: RunOutcome) -> list[str]:
@@ -285,6 +300,10 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "lowestMargin": dict(run.lowest_tolerance),
         "switchRestarts": serialize_restarts(run.switch_restarts),
         "unplannedStops": [{**asdict(stop), "cause": stop.cause.value} for stop in run.unplanned_stops],
+        "unlistedLeader": [
+            {"from": round(period.start, 3), "until": round(period.end, 3), "seen": period.problem}
+            for period in run.unlisted_periods
+        ],
         "unobserved": {
             database.value: [{"from": round(start, 3), "until": round(end, 3)} for start, end in periods]
             for database, periods in run.unobserved.items()

@@ -246,8 +246,20 @@ def table_lines(found: StatusReport, *, wide: bool = False) -> list[str]:
         *align_columns(databases),
         "",
         *align_columns(nodes),
+        *_legend_lines(found, nodes[0]),
         *omitted_nodes_lines(found),
         *(["", *align_columns(rows)] if copies else []),
+    ]
+
+
+def _legend_lines(report: StatusReport, headings: Sequence[str]) -> list[str]:
+    """Explain the OVN_DB_IPS column, if ``headings`` has it without the names of its workloads."""
+    if "OVN_DB_IPS" not in headings or not (report.nodes and report.nodes[0].in_ovn_db_ips):
+        return []
+    workloads = clean("/".join(report.nodes[0].in_ovn_db_ips))
+    return [
+        f"OVN_DB_IPS: whether {workloads} lists the node.",
+        "An uppercase YES or NO does not match the Raft membership.",
     ]
 
 

@@ -22,6 +22,7 @@ from harness.cluster.recording import (
 )
 from harness.cluster.runs.quorum import QuorumSample, sample_from_view
 from harness.runner import Progress
+from harness.runner.unlisted_leader import UnlistedLeaderLog
 
 MESSAGE_WINDOW = 5.0
 """The seconds of Raft messages to keep before and after the first failure, or else the last fault."""
@@ -54,6 +55,7 @@ class RunRecorder:
         self._total = 0
         self._marks: list[TimelineEvent] = []
         self._messages: list[RecordedMessage] = []
+        self.unlisted_log = UnlistedLeaderLog()
 
     # -- events -------------------------------------------------------------------------------------------------
 
@@ -61,6 +63,7 @@ class RunRecorder:
         """Record changes in each server's role, term and configuration, and in each database's fault tolerance."""
         self._started = view.at if self._started is None else self._started
         self.view = view
+        self.unlisted_log.observe(view)
         self._hosts.update((node.name, node.address) for node in view.nodes)
         for database in DATABASES:
             statuses = dict(view.statuses(database))

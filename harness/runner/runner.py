@@ -26,7 +26,7 @@ from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
-from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, Step
+from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
 from harness.procedures.steps.base import Problem
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
@@ -40,6 +40,7 @@ from harness.runner.election_timers import TimerOverride
 from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
+from harness.runner.unlisted_leader import RevertGuard
 from harness.util.tagged_text import has_tag, keep_tags
 
 PRECONDITION_TIMEOUT = 90.0
@@ -50,6 +51,9 @@ SPLIT_BRAIN_TIMEOUT = 60.0
 
 The step then fails, because clients write to both clusters in the meantime.
 """
+
+REVERT_SETTLE_TIME = 10.0
+"""The seconds for which a stopping run waits for Kubernetes to act on a revert, such as by deleting the leader."""
 
 MAX_ATTEMPTS = 3
 """The maximum number of attempts for a repeatable step. The cluster is polled before each retry."""
@@ -169,12 +173,13 @@ class Runner:
         # Runbooks and the documented procedure get no leadership transfers, so that a rehearsal reveals their defects.
         protected = not is_run_as_written(plan.procedure)
         self._suspension_guard = SuspensionGuard()
+        self._revert_guard = RevertGuard()
         self._executor = StartGuard(
             executor,
-            self._report_restarts,
+            self._on_poll,
             enabled=protected,
-            on_wait=self._report_action,
-            on_view=self._suspension_guard.observe,
+            on_wait=self._on_action_wait,
+            on_view=self._observe,
         )
         self._watched: tuple[int, Step, RestartWatcher] | None = None
         self._wait_reason = ""
@@ -202,6 +207,28 @@ class Runner:
     @property
     def _has_changed_cluster(self) -> bool:
         return self._has_acted or self._executor.transfers > 0
+
+    def _observe(self, view: ClusterView) -> None:
+        self._suspension_guard.observe(view)
+        self._revert_guard.observe(view)
+
+    def _on_poll(self, view: ClusterView) -> None:
+        self._report_restarts(view)
+        if self._can_stop_for_revert:
+            self._revert_guard.check(view)
+
+    def _on_action_wait(self, condition: str) -> None:
+        self._report_action(condition)
+        # This step polls only the workload's status, so the guard needs a view of its own.
+        is_awaiting_rollout = self._watched is not None and isinstance(self._watched[1], RolloutStatus)
+        if condition and is_awaiting_rollout and self._can_stop_for_revert:
+            self._revert_guard.check(self._executor.inner.view())
+
+    @property
+    def _can_stop_for_revert(self) -> bool:
+        """Whether a step is running in a guarded membership change that has already changed the cluster."""
+        is_membership_change = self._is_guarded_change and self._plan.verb in MEMBERSHIP_VERBS
+        return is_membership_change and self._has_changed_cluster and self._watched is not None
 
     def run(self) -> RunResult:
         """Run every step. Each of the errors below includes the suggested next action.
@@ -267,12 +294,19 @@ class Runner:
         """
         try:
             view = self._executor.view()
-            for host in sorted({*find_members_unknown_to_clients(view), *self._port_guard.blocked_hosts}):
-                transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
+            self._move_unusable_leaders(view)
+            if self._revert_guard.has_dropped_member(view):
+                # The same revert usually stops a pod, and the resulting election can choose the unlisted member.
+                self._executor.sleep(REVERT_SETTLE_TIME)
+                self._move_unusable_leaders(self._executor.view())
         except StepFailed as error:
             self._report_warning(f"failed to move a leader that the clients may be unable to use: {error}")
         except OvnswapError:
             pass  # This must not replace the error that stopped the run.
+
+    def _move_unusable_leaders(self, view: ClusterView) -> None:
+        for host in sorted({*find_members_unknown_to_clients(view), *self._port_guard.blocked_hosts}):
+            transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
 
     def _warn_if_leaders_are_split(self) -> None:
         with suppress(OvnswapError):  # This must not replace the error that stopped the run.
@@ -306,6 +340,7 @@ class Runner:
         self._wait_reason = ""
         self._report_progress("started", number, step)
         self._suspension_guard.start_step()
+        self._revert_guard.start_step(step)
         view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
         if number == 1 and self._is_guarded_change:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}

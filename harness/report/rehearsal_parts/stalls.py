@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import textwrap
-from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.exempt_damage import ExemptDamage
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worst_stalls import Stall
@@ -20,6 +20,7 @@ from harness.util.quoting import clean
 LONG_STALL_MARGIN = 30.0
 """The seconds by which a stall with a fault may exceed that of an idle cluster before the report warns about it."""
 STALL_EFFECT = "new pods wait for a network while writes stall; running pods keep theirs"
+ENDED_BY_RERUN = "the stall ended only after the simulated operator reran the command"
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ def list_stall_rows(rehearsal: Rehearsal) -> list[StallRow]:
     worst = rehearsal.tally.worst_stalls
     rows = [StallRow("without a fault", Stall(rehearsal.fault_free_stall, rehearsal.case))]
     if worst.with_fault is not None:
-        condition = "with the worst pair of faults" if rehearsal.pairs else "with the worst single fault"
+        condition = f"with the worst {'pair of accidental faults' if rehearsal.pairs else 'accidental fault'} tried"
         rows.append(StallRow(condition, worst.with_fault, rehearsal.idle_stall))
     if worst.with_other_actor is not None:
         rows.append(StallRow("if another operator or tool interferes, which you can prevent", worst.with_other_actor))
@@ -69,14 +70,18 @@ def describe_step(rehearsal: Rehearsal, hit: PlannedFault) -> str:
 
 
 def describe_exempt_runs(rehearsal: Rehearsal) -> str:
-    """Return a line that names the faults of the exempt runs, or "" if there are none."""
-    counts: Counter[str] = Counter()
-    for failure in rehearsal.tally.attributed_failures:
-        counts.update(failure.fault_counts)
-    if not counts:
+    """Return a line that names the damage and the faults of the exempt runs, worst first, or "" if there are none."""
+    faults = rehearsal.tally.exempt_damage
+    if not faults:
         return ""
+    parts = [f"{damage.value} ({', '.join(sorted(faults[damage]))})" for damage in ExemptDamage if damage in faults]
     runs = count_noun(rehearsal.tally.exempt_runs, "exempt run")
-    return f"risk: the fault alone broke the cluster in {runs}: {', '.join(sorted(counts))}"
+    return f"risk: in {runs}, the fault alone caused {', '.join(parts)}"
+
+
+def name_faults(stall: Stall) -> str:
+    """Return the names of the faults that caused ``stall``."""
+    return " + ".join(hit.trouble for hit in stall.case.hits)
 
 
 def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator[str]:
@@ -90,11 +95,13 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
     else:
         yield "  the longest in the lab:"
     for row in rows:
-        suffix = f" ({format_stall(row.idle)} if no change is in progress)" if row.idle is not None else ""
+        suffix = f" (idle cluster, worst member: {format_stall(row.idle)})" if row.idle is not None else ""
         yield f"  {format_stall(row.stall):>{width}}  {row.condition}{suffix}"
         for hit in row.stall.case.hits:
             fault = f"{hit.trouble} at {describe_step(rehearsal, hit)}: {catalogue.get_fault(hit.trouble).words}"
             yield from textwrap.wrap(fault, WIDTH, initial_indent=indent, subsequent_indent=indent)
+        if row.stall.needs_rerun and not row.stall.needs_repair:
+            yield f"{indent}{ENDED_BY_RERUN}"
         if row.stall.case.hits:
             yield f"{indent}replay: {replay(row.stall.case)}"
 
@@ -102,7 +109,7 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
 def list_stall_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
     """Yield one warning that names the faults of the long stalls, if there are any."""
     long_rows = [row for row in list_stall_rows(rehearsal) if row.is_long]
-    names = [" + ".join(hit.trouble for hit in row.stall.case.hits) for row in long_rows]
+    names = [name_faults(row.stall) for row in long_rows]
     if names:
         yield Remark("warning", f"long write stall after {' or '.join(names)}", "long write stall")
 
@@ -115,6 +122,7 @@ def stall_data(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> dict[str,
         return {
             **_serialize_length(stall),
             "faults": [str(hit) for hit in stall.case.hits],
+            "needsRerun": stall.needs_rerun,
             "isLong": _is_long(stall, idle),
             "replay": replay(stall.case),
         }
@@ -141,4 +149,6 @@ def format_run_stalls(summary: RunSummary) -> str:
         return f"{line}; quorum does not return without a repair"
     if summary.stalls_until_repair:
         return f"{line}; without the lab's help, the stall lasts until repair"
+    if summary.stalls_until_rerun:
+        return f"{line}; {ENDED_BY_RERUN}"
     return line

@@ -8,7 +8,15 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_parts.results import describe_fault, describe_hit
-from harness.report.rehearsal_parts.stalls import STALL_EFFECT, StallRow, describe_step, format_stall, list_stall_rows
+from harness.report.rehearsal_parts.stalls import (
+    ENDED_BY_RERUN,
+    STALL_EFFECT,
+    StallRow,
+    describe_step,
+    format_stall,
+    list_stall_rows,
+    name_faults,
+)
 from harness.report.rehearsal_text import replay_command, stall_replay_command
 from harness.report.wording import format_violation
 from harness.util.quoting import clean
@@ -28,11 +36,11 @@ def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
         note += " They do not count the exempt runs below."
     if rehearsal.backend != "sim":
         note += " The times without a fault and without a change in progress are simulated."
-    headings = ("case", "longest wait", "same fault if no change is in progress", "fault", "injected at")
+    headings = ("case", "longest wait", "same fault on an idle cluster (worst member)", "fault", "injected at")
     long_rows = frozenset(index for index, row in enumerate(rows) if row.is_long)
     table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), long_rows, note)
     commands = tuple(
-        (f"Replay the run {row.condition}", stall_replay_command(rehearsal, row.stall.case))
+        (f"Replay command for {name_faults(row.stall)}", stall_replay_command(rehearsal, row.stall.case))
         for row in rows
         if row.stall.case.hits
     )
@@ -43,6 +51,8 @@ def _format_cells(rehearsal: Rehearsal, row: StallRow) -> tuple[str, ...]:
     wait = format_stall(row.stall)
     if row.stall.needs_repair:
         wait += f" (the lab ended it after {row.stall.seconds:,.0f} s)"
+    elif row.stall.needs_rerun:
+        wait += f" ({ENDED_BY_RERUN})"
     idle = "-" if row.idle is None else format_stall(row.idle)
     hits = row.stall.case.hits
     faults = "; ".join(map(describe_hit, hits))

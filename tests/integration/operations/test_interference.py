@@ -339,6 +339,8 @@ def test_run_moves_leadership_to_node_in_ovn_db_ips_before_it_stops(operators: O
 
     operators.killed_at("to be NotReady", "apply", "replace", old, "--with", new, "--yes", "--no-writes")
     operators.before("scale", upgrade)
-    assert re.search(r"\bhelm\b.*generation", operators.type("resume", "--yes", "--no-writes").output)
+    output = operators.type("resume", "--yes", "--no-writes").output
+    assert re.search(r"\bhelm\b.*generation", output)
+    assert re.search(r"STALL: .*kube-ovn-controller cannot write", output)
     assert done[0] == new
     assert new not in [lab.view().leader(database)[0] for database in Database]

@@ -18,12 +18,13 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
 from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.replay import ImpactEvent, add_impact_events
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.single_run import RunSummary, Verdict, _is_longest_stall_lasting
+from harness.rehearsal.timeline import NewLeaderEvent
 from harness.rehearsal.worst_stalls import Stall
 from harness.report.page import render
-from harness.report.rehearsal_parts.stalls import format_run_stalls
+from harness.report.rehearsal_parts.stalls import ENDED_BY_RERUN, describe_exempt_runs, format_run_stalls
 from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehearsal_lines
-from harness.util.tagged_text import find_tag
+from harness.util.tagged_text import find_tag, tag
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import labeled, mentions
@@ -202,3 +203,43 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
         replayed_data = json.loads(ovnswap(*shlex.split(exempt["replay"])[1:], "-o", "json").stdout)
         assert (replayed_data["ends"], replayed_data["digest"]) == ("laid", exempt["digest"])
         assert replayed_data["longestStallSeconds"] == exempt["longestStallSeconds"]
+
+
+def test_risk_line_names_worst_damage_first() -> None:
+    def build_exempt_run(fault: str, *reasons: str) -> RunSummary:
+        return faulty_run(fault, verdict=Verdict.LAID, reasons=("also idle", *reasons))
+
+    paused = build_exempt_run("6:before:foreign-pause", "L1: the rollout is paused")
+    wiped = build_exempt_run("2:before:wipe@ams-2", "L1: no leader", "S15: nb has 2 cluster ids")
+    line = describe_exempt_runs(build_rehearsal((paused, paused, wiped)))
+    assert line.index("split brain (wipe)") < line.index("foreign-pause")
+    assert "split brain" not in describe_exempt_runs(build_rehearsal((paused,)))
+
+
+def test_warning_names_longest_quorum_loss() -> None:
+    runs = (faulty_run("3:before:crash@ams-1", without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
+    text = "\n".join(rehearsal_lines(build_rehearsal(runs), details=False))
+    assert any(mentions(warning, "quorum loss", "bridge", "17 s") for warning in labeled(text, "warning"))
+
+
+@pytest.mark.parametrize("needs_rerun", [True, False])
+def test_reports_state_whether_rerun_ended_stall(needs_rerun: bool) -> None:
+    run = faulty_run("7:during:helm", stalls=(400.0, 400.0), stalls_until_rerun=needs_rerun)
+    rehearsal = build_rehearsal((run,))
+    text, page = "\n".join(rehearsal_lines(rehearsal, details=False)), Reader(render(build_page((run,)))).text
+    assert [ENDED_BY_RERUN in output for output in (text, page, format_run_stalls(run))] == [needs_rerun] * 3
+    assert rehearsal_data(rehearsal)["stalls"]["withOtherActor"]["needsRerun"] == needs_rerun
+
+
+@pytest.mark.parametrize(("rerun_at", "is_lasting"), [(20.0, False), (150.0, True), (250.0, False)])
+def test_stall_needs_rerun_only_if_it_lasted_until_then(rerun_at: float, is_lasting: bool) -> None:
+    history = History(0.0, 201.0, tuple(Write(db, "row", at, at) for db in Database for at in (1.0, 200.0)))
+    assert _is_longest_stall_lasting(history, [rerun_at]) == is_lasting
+
+
+@pytest.mark.parametrize(("polled_at", "is_marked"), [(19.0, False), (21.0, True), (40.0, False)])
+def test_event_log_explains_leader_that_appears_just_after_writes_resume(polled_at: float, is_marked: bool) -> None:
+    history = History(0.0, 21.0, tuple(Write(db, "row", at, at) for db in Database for at in (1.0, 20.0)))
+    event = tag("nb: new leader ams-2", NewLeaderEvent(Database.NB))
+    events = add_impact_events(replace(FAULT_FREE, story=((polled_at, event),)), history, []).story
+    assert ((polled_at, event) not in events) == is_marked

@@ -403,6 +403,15 @@ def test_status_fits_80_columns_except_for_commands() -> None:
             assert set(check.commands) <= {re.sub(r"^  (\d\. )?", "", line) for line in lines}
 
 
+def test_status_explains_ovn_db_ips_column_only_if_it_is_shown() -> None:
+    def has_legend(cluster: Cluster) -> bool:
+        lines = text.table_lines(build_status_report(cluster.view()))
+        return any(line.startswith("OVN_DB_IPS:") and "ovs-ovn/kube-ovn-controller" in line for line in lines)
+
+    assert has_legend(healthy(3, 1).set_env("kube-ovn-controller", "OVN_DB_IPS", "172.18.0.3,172.18.0.4"))
+    assert not has_legend(healthy(3, 1))
+
+
 def test_status_omits_columns_without_anomalies() -> None:
     def head(cluster: Cluster, **how: bool) -> list[str]:
         return next(
