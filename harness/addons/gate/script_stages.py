@@ -107,7 +107,7 @@ def gate_program(
             baseline, first_case, settings.should_stop, find_run=runner.find_run, way=script.way
         )
         runner.base = BaseRuns(subject, baseline, run_baseline, settings)
-    difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first)
+    difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first, script.path)
     faults = partial(runner.generate_fault_cases, [first], difference.changed_steps)
     result = runner.run_stages(
         on_progress,
@@ -198,19 +198,24 @@ def gate_runbook(
     # Start with one cluster for each combination of versions, so that the first faults cover all of them.
     firsts = {variant.versions: variant for variant in reversed(shapes)}.values()
     shapes.sort(key=lambda variant: variant not in firsts)
-    changes = compare_steps_by_cluster(subject, baseline, shapes) if baseline is not None else {}
     fault_free = [StageCase("calm", shape, _to_script_case(subject.case(shape))) for shape in shapes]
     runner = _ScriptRunner(subject, script, fault_free[0].case, settings, notify)
-    if baseline is not None:
-        run_baseline = (
-            make_baseline_runner(baseline) if baseline.is_plan else RunbookBaseline(baseline, runner.find_run)
-        )
-        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
     lines = [written.line for written in subject.to_runbook(shapes[0])[0].steps]
-    changed = [
-        runner.change_at(PlannedFault(step, Position.DURING, ""), lines)
-        for step in changes.get(shapes[0], StepChanges()).changed_steps
-    ]
+    difference, changed = StepChanges(), list[int]()
+    if baseline is not None and baseline.is_plan:  # A plan has no commands to compare, only steps.
+        runner.base = BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
+        changes = compare_steps_by_cluster(subject, baseline, shapes)
+        difference = merge_step_changes(changes.values())
+        changed = [
+            runner.change_at(PlannedFault(step, Position.DURING, ""), lines)
+            for step in changes.get(shapes[0], StepChanges()).changed_steps
+        ]
+    elif baseline is not None:
+        run_baseline = RunbookBaseline(baseline, runner.find_run)
+        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
+        cases = [stage_case.case for stage_case in fault_free]
+        difference = run_baseline.compare_changes(cases, script.path, settings.should_stop)
+        changed = list(difference.changed_steps)
 
     def corpus() -> Iterator[StageCase]:
         scenarios = corpus_stage.known_scenarios(settings.corpus, subject.verb)
@@ -257,7 +262,7 @@ def gate_runbook(
     result = runner.run_stages(on_progress, [_to_script_case(subject.case(shape)) for shape in on_others], *stages)
     result.findings = (*result.rate_findings(subject.findings(shapes[0])), *result.findings)
     result.skipped_variants = (*skipped_releases, *skipped)
-    runner.compare_with_base(result, merge_step_changes(changes.values()))
+    runner.compare_with_base(result, difference)
     if runner.first.code == 0 and not runner.first.refused:
         with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
             script_campaign.require_lab_dependencies(subject, runner.first)
@@ -295,7 +300,7 @@ class _ScriptRunner:
         notify(f"fault-free run: {script_campaign.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._comparable_runs: list[StageRun] = []
-        self._uncounted_results: dict[Case, ScriptRun] = {}
+        self._uncounted_results = {case: self.first}
         self.base: BaseRuns | None = None
 
     def find_run(self, case: Case) -> ScriptRun:

@@ -48,6 +48,8 @@ class ChangeLog:
         """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
         self.stopped_request: PlanRequest | None = None
         """The change that ``ovnswap apply`` started but could not finish, if any."""
+        self.history: list[RecordedRequest] | None = None
+        """All commands, sleeps and requests in order, or None if they are not recorded. Only requests have ``what``."""
 
     def check_connection(self) -> None:
         """Raise :class:`Refusal` if an injected fault makes the current call fail."""
@@ -73,11 +75,30 @@ class ChangeLog:
             if args[:1] == ["helm"] and args[-1] in (helm.WAIT, helm.ROLL_BACK, helm.WAIT_FOR_ROLLBACK):
                 return  # This request belongs to the upgrade that is already recorded.
             text = " ".join(args if args[:1] == ["helm"] else ["ssh", node, *args[2 * (args[:2] == ["sh", "-c"]) :]])
-        lines = tuple(int(frame) for frame in logged_arguments if frame.isdecimal())
-        self.call = (text, lines, tuple(logged_arguments[len(lines) :])) if logged_arguments else (text, *self.call[1:])
+        self.call = self._locate(text, logged_arguments)
         self.calls[self.call] = None
+        self._add_to_history("", self.call)
         self.clock.repeat_count = self._call_counts[text]
         self._call_counts[text] += 1
+
+    def record_sleep(self, seconds: float, call_stack: Sequence[str]) -> None:
+        """Record a sleep of the script. ``call_stack`` has the same format as for :meth:`record_command`."""
+        if seconds:  # Ansible appends `sleep 0` to each command.
+            self._add_to_history("", self._locate(f"sleep {seconds:g}", call_stack))
+
+    def record_query(self, description: str) -> None:
+        """Record a read request to the API server. It is only added to ``history``."""
+        self._add_to_history(description, self.call)
+
+    def _locate(self, text: str, call_stack: Sequence[str]) -> CallSite:
+        if not call_stack:
+            return text, *self.call[1:]
+        lines = tuple(int(frame) for frame in call_stack if frame.isdecimal())
+        return text, lines, tuple(call_stack[len(lines) :])
+
+    def _add_to_history(self, description: str, call: CallSite) -> None:
+        if self.history is not None:
+            self.history.append(RecordedRequest(self.cluster.now(), description, "", 0, *call))
 
     def record_request(self, description: str, by: str, *, is_retried: bool = False) -> RecordedRequest:
         """Record a request. If it is a change, call ``before_change``, which may inject a fault.
@@ -89,6 +110,8 @@ class ChangeLog:
         self.requests.append(
             request := RecordedRequest(self.cluster.now(), description, by, self._change_count * is_change, *self.call)
         )
+        if self.history is not None:
+            self.history.append(request)
         if is_change:
             self.before_change(request)
         if is_retried:

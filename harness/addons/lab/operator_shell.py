@@ -53,6 +53,12 @@ def _raise_unsupported(message: str) -> None:
     raise Unknown(message)
 
 
+def _format_call_stack(call: ProgramCall) -> list[str]:
+    """Return the line numbers of the call stack, innermost first, followed by their file names."""
+    frames = dict.fromkeys(frame[:2] for frame in call.shell.frames if frame.line and frame.node.type == "command")
+    return [*(str(line) for _, line in frames), *(file for file, _ in frames)]
+
+
 class OperatorShell(ShellHooks):
     """An operator's shell session. Commands that need a real program raise :class:`Unknown`.
 
@@ -115,7 +121,10 @@ class OperatorShell(ShellHooks):
         if program is None:
             self.changes.missing_programs[call.name] = None
             raise Unknown(f"{call.name}: program not available in the built-in shell")
+        started_at = self.cluster.now()
         code = await program(call)
+        if call.name == "sleep" and not self._in_program:
+            self.changes.record_sleep(round(self.cluster.now() - started_at, 3), _format_call_stack(call))
         shell.variables["SECONDS"] = str(int(self.cluster.now() - self._start_time))
         return code
 
@@ -126,12 +135,8 @@ class OperatorShell(ShellHooks):
         return 0
 
     def _record_command(self, call: ProgramCall, argv: Sequence[str]) -> None:
-        """Record a command with its call stack, innermost line first."""
-        frames = [
-            *dict.fromkeys(frame[:2] for frame in call.shell.frames if frame.line and frame.node.type == "command")
-        ]
         if not self._in_program:
-            self.changes.record_command(argv, [*(str(line) for _, line in frames), *(file for file, _ in frames)])
+            self.changes.record_command(argv, _format_call_stack(call))
 
     async def _script(self, call: ProgramCall) -> int:
         if call.name == "helm":

@@ -7,11 +7,9 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import product
 from pathlib import Path
 
 from harness.addons.gate import engine
-from harness.addons.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.addons.gate.baselines.error import UnusableBaseline
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
 from harness.addons.gate.config import CONFIG_FILE
@@ -111,14 +109,11 @@ class GateInput:
         if self.program is None:
             return [_run_parsed(subject, settings, baseline) for subject in self.subjects]
         try:
-            result = _run_gate(self.program, settings, baseline)
+            return [_run_gate(self.program, settings, baseline)]
         except (UnusableBaseline, SizeMismatch):
             raise
         except BadInput as error:
             return self._run_without_program(self.program, error, settings, baseline)
-        if baseline is not None:
-            _add_parsed_step_changes(result, self.subjects, baseline.subjects, settings)
-        return [result]
 
     def _run_without_program(
         self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
@@ -323,21 +318,3 @@ def _to_recovery_script(subject: Subject) -> Subject:
     """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
     part = reader.extract_procedure(subject.data, subject.file, subject.verb)
     return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
-
-
-def _add_parsed_step_changes(
-    result: GateResult, subjects: Sequence[Subject], baselines: Sequence[Subject], settings: GateSettings
-) -> None:
-    """Add to a program's ``result`` how its parsed procedures differ from those of the baseline.
-
-    The runs show only the changes to the cluster. The parsed steps also include checks, waits and backups.
-    """
-    lines: list[str] = []
-    for subject, baseline in product(subjects, baselines):
-        if subject.verb == baseline.verb:
-            with suppress(UnusableBaseline):  # The comparison of the runs still applies.
-                changes = compare_steps_by_cluster(subject, baseline, subject.select_clusters(settings.profiles[:1]))
-                difference = merge_step_changes(changes.values())
-                lines += difference.lines
-                result.findings += difference.findings
-    result.step_changes = tuple(lines) or result.step_changes

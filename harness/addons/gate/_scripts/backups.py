@@ -11,7 +11,7 @@ from harness.addons.runbooks.lint.checks import describe_missing_backups
 from harness.addons.runbooks.lint.rules import NO_BACKUP
 from harness.cluster import Database
 
-_BACKUP_COMMAND = re.compile(r"\b(?:ovsdb-client (?:-\S+ )*backup|cluster-to-standalone \S+) \S*ovn([ns]b)_db")
+BACKUP_COMMAND = re.compile(r"\b(?:ovsdb-client (?:-\S+ )*backup|cluster-to-standalone \S+) \S*ovn([ns]b)_db")
 
 
 def check_backups(file: str, run: ScriptRun) -> list[LintFinding]:
@@ -19,7 +19,7 @@ def check_backups(file: str, run: ScriptRun) -> list[LintFinding]:
     first_change = min((number for number, step in run.made if not step.read_only), default=0)
     if not first_change or run.changes[first_change - 1].client_name == PLAN_CLIENT:  # A plan makes its own backups.
         return []
-    matches = (match for request in run.changes[: first_change - 1] for match in _BACKUP_COMMAND.finditer(request.what))
+    matches = (match for request in run.changes[: first_change - 1] for match in BACKUP_COMMAND.finditer(request.what))
     problem = describe_missing_backups({Database(match[1]) for match in matches})
     rule = next(rule for rule in RULES if rule.id == NO_BACKUP)
     return [rule.finding(file, first_change, problem)] if problem else []

@@ -29,11 +29,11 @@ HAS_PLACEHOLDERS = BashCheck(
 )
 """The result for a script whose placeholders or target node the lab replaces."""
 
-_GENERATED_POD_NAME = re.compile(r"\b([a-z][a-z0-9-]*?)(?:-[bcdfghj-np-tv-z24-9]{6,10})?-[bcdfghj-np-tv-z24-9]{5}\b")
+GENERATED_POD_NAME = re.compile(r"\b([a-z][a-z0-9-]*?)(?:-[bcdfghj-np-tv-z24-9]{6,10})?-[bcdfghj-np-tv-z24-9]{5}\b")
 """A pod name with Kubernetes' random suffix, which has no vowels. The first group is the name of the workload."""
 _CLUSTER_OPTION = re.compile(r" (?:--(?:context|kubeconfig)[= ]|'--(?:context|kubeconfig)=)\S*")
 """An option that selects the cluster. The sandbox removes it before the lab records the command."""
-_TIME_DEPENDENT_TEXT = re.compile(
+TIME_DEPENDENT_TEXT = re.compile(
     r"""
       /tmp/\S*                                      # A temporary path.
     | \d(?:[-:T_ ]?\d){5,}                          # A numeric date or time.
@@ -127,7 +127,7 @@ def _identify_exec(run: ScriptRun, request: RecordedRequest) -> tuple[object, ..
     ]
     if not effects and not observed:
         return ()
-    return _GENERATED_POD_NAME.sub(r"\1", request.exec_target), effects, *observed
+    return GENERATED_POD_NAME.sub(r"\1", request.exec_target), effects, *observed
 
 
 def _identify_api_write(run: ScriptRun, request: RecordedRequest) -> tuple[object, ...]:
@@ -135,9 +135,9 @@ def _identify_api_write(run: ScriptRun, request: RecordedRequest) -> tuple[objec
     initial_pods = {pod.name for pod in run.first.pods}  # These have the same names in both runs.
     text = _CLUSTER_OPTION.sub("", request.typed)
     text = re.sub(r"^kubectl (?=ovnswap )", "", text)  # The sandbox sends ovnswap's commands through its kubectl.
-    text = _GENERATED_POD_NAME.sub(lambda name: name[0] if name[0] in initial_pods else name[1], text)
+    text = GENERATED_POD_NAME.sub(lambda name: name[0] if name[0] in initial_pods else name[1], text)
     # A list of pods is ordered by their random names, so the order of the words is ignored.
-    return tuple(sorted(_TIME_DEPENDENT_TEXT.sub("*", text).replace("'", "").split()))
+    return tuple(sorted(TIME_DEPENDENT_TEXT.sub("*", text).replace("'", "").split()))
 
 
 def _describe_command(command: _ChangingCommand | None) -> str:

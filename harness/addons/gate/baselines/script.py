@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
-from difflib import SequenceMatcher
 from functools import cache
 from pathlib import Path
 
 from harness.addons.gate import script_campaign
 from harness.addons.gate._scripts.program_lab import infer_program_lab
 from harness.addons.gate._scripts.summary import summarize_script_run
+from harness.addons.gate.baselines.command_changes import compare_commands
 from harness.addons.gate.baselines.error import UnusableBaseline
 from harness.addons.gate.baselines.fault_mapping import group_cases, map_faults
 from harness.addons.gate.baselines.step_changes import StepChanges
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.stubs import use_stubs
-from harness.addons.runbooks.execution.script_run import ScriptRun, describe_change
+from harness.addons.runbooks.execution.script_run import ScriptRun
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
 from harness.rehearsal.case import Case
@@ -59,6 +59,14 @@ class _ScriptBaseline:
         for own, run in self._run(list(originals), jobs, should_stop):
             yield from ((case, summarize_script_run(own, run)) for case in originals[own])
 
+    def run_without_faults(self, case: Case, should_stop: Callable[[], bool]) -> ScriptRun:
+        """Run the baseline on the procedure's fault-free ``case``, and keep the result for :meth:`run_cases`."""
+        own = self._translate(case)
+        run = self._script.run(own, should_stop)
+        if not run.stopped:
+            self.fault_free_runs[own] = run
+        return run
+
     def _add_faults(self, own: Case, case: Case) -> list[Case]:
         """Return the baseline's fault-free case ``own`` with each placement of the faults of ``case``."""
         nodes = dict(zip(case.spec.node_names(), own.spec.node_names(), strict=False))
@@ -82,7 +90,7 @@ class RunbookBaseline:
     """The runner for a baseline that is a parsed runbook."""
 
     def __init__(self, baseline: Subject, find_run: RunLookup | None = None) -> None:
-        self._baseline = baseline
+        self._baseline, self._find_run = baseline, find_run
         with use_stubs(baseline.stubs):
             script = Script.from_procedure(Path(baseline.file), baseline.data, baseline.verb)
         self._runs = _ScriptBaseline(script, lambda case: _to_script_case(baseline.to_own_cluster(case)), find_run)
@@ -93,13 +101,29 @@ class RunbookBaseline:
         applies_to = cache(self._applies_to)
         return self._runs.run_cases([case for case in cases if applies_to(replace(case, hits=()))], jobs, should_stop)
 
+    def compare_changes(self, cases: Sequence[Case], path: Path, should_stop: Callable[[], bool]) -> StepChanges:
+        """Compare the commands of the runbook ``path`` with the baseline's, on the first of ``cases`` that both run.
+
+        Raise :class:`UnusableBaseline` if the baseline applies to none of these fault-free cases.
+        """
+        assert self._find_run is not None, "the procedure must be a runbook"
+        case = next(filter(self._applies_to, cases), None)
+        if case is None:
+            raise UnusableBaseline.because(self._baseline, self._find_obstacle(cases[0]))
+        old = self._runs.run_without_faults(case, should_stop)
+        return compare_commands(old, self._find_run(case), Path(self._baseline.file), path)
+
     def _applies_to(self, case: Case) -> bool:
+        return not self._find_obstacle(case)
+
+    def _find_obstacle(self, case: Case) -> str:
+        """Return the reason why the baseline does not apply to the cluster of ``case``, or ""."""
         try:
             with closing(open_lab(self._baseline.to_own_cluster(case))) as lab:
                 self._baseline.bind(lab.view(), case.wanted.node)
-        except BadInput:
-            return False
-        return True
+        except BadInput as error:
+            return error.seen
+        return ""
 
 
 class ProgramBaseline:
@@ -143,19 +167,9 @@ class ProgramBaseline:
         own, other = ({*spec.addresses()[: spec.members]} for spec in (self._spec, case.spec))
         return own != other
 
-    def compare_changes(self, run: ScriptRun) -> StepChanges:
-        """Compare the cluster changes of the procedure's first run ``run`` with those of the baseline."""
-        old, new = self._first.changes, run.changes
-        matcher = SequenceMatcher(None, [change.what for change in old], [change.what for change in new], False)
-        lines, numbers = list[str](), list[int]()
-        for kind, old_start, old_end, new_start, new_end in matcher.get_opcodes():
-            if kind == "equal":
-                continue
-            lines += [f"- baseline {describe_change(change)}" for change in old[old_start:old_end]]
-            lines += [f"+ {describe_change(change)}" for change in new[new_start:new_end]]
-            # A dropped change is represented by the change that follows the gap.
-            numbers += range(new_start + 1, new_end + 1) or [min(new_start + 1, len(new))]
-        return StepChanges(tuple(dict.fromkeys(lines)), (), tuple(numbers))
+    def compare_changes(self, run: ScriptRun, path: Path) -> StepChanges:
+        """Compare the commands in ``run``, the first run of the program ``path``, with those of the baseline."""
+        return compare_commands(self._first, run, self._script.path, path)
 
 
 def _to_script_case(case: Case) -> Case:

@@ -41,8 +41,8 @@ from harness.procedures.request import build_plan, build_reference_plan
 from harness.procedures.steps import Backup, RestartRollout, RolloutStatus, SetEnv, Step
 from harness.rehearsal.lab_setup import open_lab
 
-_RULES_BY_ID = {rule.id: rule for rule in PLAN_RULES}
-_FIX = f"restore the baseline's steps, or approve the change in {APPROVALS_FILE} if it is intended"
+RULES_BY_ID = {rule.id: rule for rule in PLAN_RULES}
+COMPARISON_FIX = f"restore the baseline's steps, or approve the change in {APPROVALS_FILE} if it is intended"
 _MARKERS = {MISSING: "-", NEW: "+", MOVED: "~", CHANGED: "*"}
 
 
@@ -162,13 +162,13 @@ class _Comparison:
 
 def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
     rule_id = select_rule(edit.kind, edit.step, context, is_first=edit.original_index == 0)
-    rule = _RULES_BY_ID.get(rule_id, _RULES_BY_ID[FALLBACK_RULE])
+    rule = RULES_BY_ID.get(rule_id, RULES_BY_ID[FALLBACK_RULE])
     written = context.book.steps
     line = written[edit.index].line if edit.index < len(written) else context.last_line
     finding = rule.finding(context.book.name, line, edit.describe("the baseline"))
     # A missing backup is only a warning in general. No run can detect that a change has lost one, so it is an error.
     level = ERROR if isinstance(edit.step, Backup) else finding.level
-    return ComparisonFinding(**asdict(replace(finding, level=level, fix=_FIX)))
+    return ComparisonFinding(**asdict(replace(finding, level=level, fix=COMPARISON_FIX)))
 
 
 def _has_namesake(edit: StepEdit, edits: Sequence[StepEdit]) -> bool:

@@ -188,6 +188,7 @@ class ApiServer(ChangeLog):
         """Handle one request from a sandboxed program.
 
         - ``sleep SECONDS`` and ``limit SECONDS`` get a reply after that many simulated seconds.
+        - ``pause SECONDS LINE...`` is like ``sleep``, but is recorded as a command of the script.
         - ``kubectl COUNT LINE...`` is followed by COUNT NUL-terminated arguments, and gets kubectl's result.
         - ``call COUNT LINE...``, ``lacking COUNT LINE...`` and ``now 0`` immediately get the current time.
         - ``unsupported COUNT LINE...`` is like ``lacking``, but for an operation that a stub cannot replace.
@@ -206,6 +207,8 @@ class ApiServer(ChangeLog):
                 self.missing_programs |= dict.fromkeys(strip_wrappers(args)[:1])
             if verb in ("lacking", "unsupported"):
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
+            if verb == "pause":
+                self.record_sleep(float(number), lines)
             if verb in ("call", "now", "lacking", "unsupported", "note"):
                 writer.write(f"{self.clock.now():.3f}\n".encode())
                 await writer.drain()
@@ -345,6 +348,8 @@ class ApiServer(ChangeLog):
             # time.
             is_group = re.fullmatch("/apis/[^/]+/[^/]+", request.path)
             await self.clock.wait_for_turn(f"{request.method} {request.path_qs}", takes_time=not is_group)
+            if request.method == "GET" and "Upgrade" not in headers:
+                self.record_query(f"GET {request.path_qs}")
             response = await handler(request)
             self._notify_change(request)
             if self.clock.is_sequential and not response.prepared:

@@ -757,7 +757,10 @@ class Shell:
         """Evaluate ``[ ]`` or ``[[ ]]`` from its tokens, because the grammar does not model operator precedence."""
         text, expander = bash_grammar.node_source(node), self._create_expander(streams)
         if not text.startswith("[["):
-            return await self._command(bash_grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
+            file, first = self._origin
+            # The text is parsed again, so its line numbers start at the line of this test.
+            with self._override_attributes(_origin=(file, first and first + node.start_point.row)):
+                return await self._command(bash_grammar.parse(f"test {text[1:-1]}").root_node.children[0], streams)
         nodes, leaves = node.children[-2:0:-1], list[Node]()
         while nodes:
             child = nodes.pop()

@@ -19,10 +19,12 @@ class StepObserver:
     """Derives steps by comparing the cluster before and after each request that changes it.
 
     ``observed_steps`` holds (change number, step) pairs. The changes of a run are numbered from 1.
+    ``min_ready_seconds`` holds the new ``minReadySeconds`` of each workload that a change has set, by change number.
     """
 
     def __init__(self, cluster: SimulatedExecutor) -> None:
         self.observed_steps: list[tuple[int, Step]] = []
+        self.min_ready_seconds: dict[int, dict[str, int]] = {}
         self._cluster = cluster
         self._before: dict[int, tuple[ClusterView, set[tuple[str, str]]]] = {}
         self.initial_view = cluster.view()
@@ -38,7 +40,13 @@ class StepObserver:
         view, files = self._before.pop(request.number)
         waited = [steps.AwaitNotReady(pod.node or "") for pod in view.pods_of(CENTRAL) if not pod.ready]
         gone = [steps.RemoveFile(node, view.directory, file) for node, file in sorted(files - self._list_node_files())]
-        new_steps = (*waited, *find_kicks(request, view), *_diff_views(view, self._cluster.view()), *gone)
+        after = self._cluster.view()
+        new_steps = (*waited, *find_kicks(request, view), *_diff_views(view, after), *gone)
+        self.min_ready_seconds[request.number] = {
+            new.name: new.min_ready_seconds
+            for new in after.workloads
+            if new.min_ready_seconds != (view.workload(new.name) or new).min_ready_seconds
+        }
         self.observed_steps += [(request.number, step) for step in new_steps]
 
 

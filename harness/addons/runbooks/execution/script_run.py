@@ -34,6 +34,7 @@ from harness.addons.runbooks.command_table import installs_database_file
 from harness.addons.runbooks.execution._actions import ActionReporter
 from harness.addons.runbooks.execution._attribution import Blame, attribute_failure, attribute_stall
 from harness.addons.runbooks.execution._tolerance import ScriptTolerance
+from harness.addons.runbooks.execution.command_history import ExecutedCommand, list_executed_commands
 from harness.addons.runbooks.execution.evidence import ScriptEvidence
 from harness.addons.runbooks.execution.evidence import describe_change as describe_change  # noqa: PLC0414
 from harness.addons.runbooks.execution.observed_steps import StepObserver, find_kicks
@@ -196,6 +197,8 @@ class ScriptRun:
     """The assumptions under which the lab simulated the script's Helm upgrades."""
     has_changed_members: bool = False
     """Whether NODE_IPS lists other addresses at the end than at the start."""
+    commands: tuple[ExecutedCommand, ...] = field(default=(), repr=False, compare=False)
+    """All cluster commands and sleeps in order, including repetitions. Empty if a fault was injected."""
 
     @property
     def known_issue(self) -> str:
@@ -670,6 +673,7 @@ class _RunSupervisor:
         self._tolerance = ScriptTolerance(self._cluster)
         self._actions = ActionReporter(self._cluster, practice.observer)
         changes.clock.query_callbacks.append(self._actions.poll)
+        changes.history = None if hits else []
         changes.plan_executor = PlanExecutor(changes, practice.observer)
         changes.before_change, changes.after_change = self._before_change, self._after_change
 
@@ -818,6 +822,7 @@ class _RunSupervisor:
             missing_programs=tuple(change_log.missing_programs),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
+            commands=list_executed_commands(change_log.history or (), program, self._observer),
             known_issues=find_known_issues(practice.observer),
             helm_assumptions=helm_assumptions,
             harmful_upgrade=next(iter(harmful), None),

@@ -24,21 +24,22 @@ _UNREACHABLE = 255
 """The exit code with which ssh reports a failed connection."""
 
 
-def alarm(word: str, seconds: float) -> socket.socket:
+def alarm(word: str, seconds: float, lines: Iterable[object] = ()) -> socket.socket:
     """Return a socket that becomes readable after ``seconds`` of simulated time.
 
     ``word`` is ``sleep`` if the caller is only waiting, or ``limit`` for the timeout of a running operation.
+    It is ``pause`` for a sleep that the script itself requests, at the call stack ``lines``.
     """
     connection = socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None)
-    connection.sendall(f"{word} {seconds:f}\n".encode())
+    connection.sendall(f"{word} {seconds:f} {' '.join(map(str, lines))}\n".encode())
     return connection
 
 
-def wait(seconds: float) -> None:
+def wait(seconds: float, word: str = "sleep", lines: Iterable[object] = ()) -> None:
     if SPEED:
         time.sleep(seconds / SPEED)
     else:
-        with alarm("sleep", seconds) as connection:
+        with alarm(word, seconds, lines) as connection:
             connection.recv(1)
 
 
@@ -48,7 +49,7 @@ def read(text: str) -> float:
 
 
 def sleep() -> None:
-    wait(sum(map(read, sys.argv[1:])))
+    wait(sum(map(read, sys.argv[1:])), "pause", os.environ.get("OVNSWAP_LINES", "").split())
 
 
 def note(*words: str) -> None:

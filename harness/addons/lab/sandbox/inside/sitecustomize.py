@@ -46,7 +46,20 @@ def now() -> float:
 
 
 def sleep(seconds: float) -> None:
-    programs.wait(seconds if seconds >= POLL_THRESHOLD else POLL_INTERVAL)
+    # Libraries also sleep, such as subprocess with a timeout. Those sleeps are not steps of the script.
+    caller = sys._getframe(1).f_code.co_filename
+    is_library = "/lib/python" in caller or "ANSIBLE_INVENTORY" in os.environ
+    is_ansible_task = caller.endswith(("ansible/plugins/action/pause.py", "ansible/modules/wait_for.py"))
+    word = "pause" if is_ansible_task or not is_library else "sleep"
+    programs.wait(seconds if seconds >= POLL_THRESHOLD else POLL_INTERVAL, word, list_script_lines())
+
+
+def list_script_lines() -> list[int]:
+    """Return the script's lines in the current call stack, innermost first."""
+    if "ANSIBLE_INVENTORY" in os.environ:
+        return []  # Keep the location of the task, which the callback plugin has reported.
+    frames = traceback.walk_stack(sys._getframe())
+    return [line for frame, line in frames if frame.f_code.co_filename == sys.argv[0]]
 
 
 def set_alarm(seconds: float) -> socket.socket:
@@ -245,10 +258,7 @@ AUDITED_EVENTS = ("subprocess.Popen", "os.system", "http.client.send")
 
 def audit_hook(event: str, arguments: tuple[Any, ...]) -> None:
     if event in AUDITED_EVENTS:
-        frames = traceback.walk_stack(None)
-        lines = [line for frame, line in frames if frame.f_code.co_filename == sys.argv[0]]
-        if "ANSIBLE_INVENTORY" in os.environ:
-            lines = []  # Keep the location of the task, which the callback plugin has reported.
+        lines = list_script_lines()
         if lines:
             programs.tell(lines)
         if event == "subprocess.Popen":
