@@ -119,6 +119,13 @@ def test_harmless_edit_is_not_error(compare, name):
     assert bool(changes.lines) is (name in LISTED), changes.lines
 
 
+def test_check_of_every_pod_is_reported_once(compare):
+    status = "ovn-appctl -t /var/run/ovn/ovnnb_db.ctl cluster/status OVN_Northbound"
+    check = f'for pod in $({K} get pods -l app=ovn-central -o name); do {K} exec "$pod" -- {status}; done\n'
+    changes = compare(check, "", f"#!/bin/bash\n{DELETE}{WAIT}{check}")
+    assert (len(changes.findings), len(changes.lines)) == (1, 1)
+
+
 def test_kicks_may_be_swapped_but_each_needs_its_wait(compare):
     kick = """  id=$(kubectl ko "$db" status | awk '/172.18.0.5.* at | at .*172.18.0.5/ { print $1 }')
   kubectl ko "$db" kick "$id"

@@ -88,7 +88,12 @@ def _find_losses(
         return  # A plan has its own backups, waits and checks.
     if old_run.code != 0:  # The baseline's last wait or check has failed, so a fix may have to change it.
         old = old[: max((index + 1 for index, step in enumerate(old) if step.effects), default=0)]
+    reported = set[tuple[str, int, str]]()
     for step, index in SafeguardComparison(old, new).find_lost():
+        source = step.command.source
+        if (source.file, source.line, step.text) in reported:
+            continue  # The line repeats the same query for each pod.
+        reported.add((source.file, source.line, step.text))
         yield _Loss(step, index, _PROBLEMS[Role.WAIT if step.is_wait else step.role])
     yield from _find_lowered_delays(old_run, new_run, old, new)
     old_effects, new_effects = ({effect for step in sequence for effect in step.effects} for sequence in (old, new))
