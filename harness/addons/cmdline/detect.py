@@ -14,10 +14,11 @@ _CLUSTER_PROGRAMS = (
 )
 _SYSTEM_PROGRAMS = (
     r"ssh|scp|rsync|rm|mv|cp|chown|truncate|sleep|systemctl|service|curl|bash|sh|ansible(?:-playbook)?|p?kill|killall|"
-    r"reboot|shutdown|poweroff"
+    r"reboot|shutdown|poweroff|talosctl"
 )
 _CLUSTER_REFERENCE = re.compile(
-    rf"\b(?:{_CLUSTER_PROGRAMS}|ovnswap|ssh|systemctl|service|reboot|shutdown|poweroff)\b|\bov[ns]\b|openvswitch"
+    rf"\b(?:{_CLUSTER_PROGRAMS}|ovnswap|ssh|systemctl|service|reboot|shutdown|poweroff|talosctl)\b"
+    r"|\bov[ns]\b|openvswitch"
 )
 _DIRECTORY_PREFIX_PATTERN = r"(?:(?:\./|/|~/)(?:[\w.-]+/)*)?"
 _SCRIPT_PATH_PATTERN = r"(?:\./|/|~/)(?:[\w.-]+/)*[\w.-]+\.(?:sh|bash|py)"

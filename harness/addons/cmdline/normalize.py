@@ -11,7 +11,7 @@ from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
 KUBECTL_PROVIDERS = "k3s", "rke2", "microk8s", "minikube"
 """The programs that provide kubectl as a subcommand."""
 _WRAPPER_PROGRAMS = ("sudo", "time", "nice", "nohup", "exec", "env", "builtin", "timeout", "watch")
-_PROGRAM_NAMES = "kubectl|helm|ov[sn]-appctl|ovsdb-(?:tool|client)|rm|mv|cp|docker|crictl"
+_PROGRAM_NAMES = "kubectl|helm|ov[sn]-appctl|ovsdb-(?:tool|client)|rm|mv|cp|docker|crictl|talosctl"
 _PROGRAM_PATH_PATTERN = re.compile(rf"(?:\./|/|~/)(?:[\w.-]+/)*({_PROGRAM_NAMES})(?:\.exe)?")
 """A pattern for a recognized program that is called by its path."""
 _IRRELEVANT_OPTIONS = frozenset(

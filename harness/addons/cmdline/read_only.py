@@ -55,6 +55,7 @@ _OTHER_PATTERNS = (
     r"helm (?:list|ls|status|get|history|repo|search|show|template|version|pull|env|diff)\b.*",
     r"(?:docker|podman|nerdctl|crictl|ctr)(?: -n \S+)?(?: image| container)? (?:ps|ls|images?|pull|logs|inspect)\b.*",
     r"(?:systemctl|service) (?:status|is-active|is-enabled|show|list-units|cat)\b.*",
+    r"talosctl (?:-[^\s=]+[= ]\S+ )*(?:get|version|dmesg|logs|list|ls|read|containers|processes)(?: .*)?",
     r"ovnswap (?:status|plan|lint|gate|rehearse|explain|collect)\b.*",
     r"wget .*|curl (?!.*(?:-X|--request|-d|--data|-T|--upload-file)\b).*",
     r"sysctl -[an]\b.*|etcdctl .*(?:snapshot save|endpoint|member list|get)\b.*",

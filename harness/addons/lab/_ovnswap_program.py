@@ -1,7 +1,8 @@
 """The lab's ``ovnswap`` program, which reports the status, stops nodes and changes the membership for a script.
 
-It uses the checks and plans of the real commands. A script is the only client of its lab, so there is no lock. The
-program runs outside the sandbox, so it must never load a saved plan or a Python procedure.
+It uses the checks and plans of the real commands. A script is the only client of its lab, so the lock matters only
+while a shutdown is pending. The program runs outside the sandbox, so it must never load a saved plan or a Python
+procedure.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from harness.addons.lab._status_program import require_kube_backend, run_status
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.cluster import health
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, ExitCode, Inconclusive, NothingToDo, OvnswapError, StepFailed
 from harness.procedures.request import PlanRequest, build_plan
@@ -30,6 +31,7 @@ from harness.util.durations import parse_seconds
 
 _STOP_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--wait", "--hold", "--output", "--accept-stall", "--quick", "--permanent"}
 _CHANGE_OPTIONS = {*CLUSTER_OPTIONS, "--yes", "--with", "--unattended", "--backups", "--journal", "--report"}
+_DEFAULT_HOLD = "15m"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +41,7 @@ class _StopCommand:
     wait: float
     form: str
     flags: frozenset[str]
+    hold: float
 
 
 async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
@@ -48,6 +51,7 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
     """
     changes.clock.begin_request()
     if tuple(words[:2]) == ("lock", "release"):
+        changes.reserved_until.clear()
         return int(ExitCode.OK), ""
     try:
         if tuple(words[:1]) == ("status",):
@@ -105,9 +109,10 @@ def _parse(words: Sequence[str]) -> _StopCommand:
         raise unsupported
     require_kube_backend(options.get("--backend", "kube"))
     wait = parse_seconds(options.get("--wait", "0"))
-    if wait is None or not arguments[2:]:
+    hold = parse_seconds(options.get("--hold", _DEFAULT_HOLD))
+    if wait is None or hold is None or not arguments[2:]:
         raise BadInput(f"invalid arguments: {shlex.join(words)}", todo="use: ovnswap check stop NODE... [--wait 10m]")
-    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form, frozenset(options))
+    return _StopCommand(arguments[0] == "apply", tuple(arguments[2:]), wait, form, frozenset(options), hold=hold)
 
 
 async def _poll(changes: ChangeLog, command: _StopCommand) -> list[Check]:
@@ -131,6 +136,8 @@ async def _check(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     nodes = resolve_nodes(view, command.names)
     if "--permanent" in command.flags:
         return check_deletion(view, nodes, cluster.files)
+    if refusals := _check_reservations(changes, [node.name for node in select_members(view, nodes)]):
+        return refusals
     if "--quick" in command.flags:
         return live.check_stop_quickly(view, nodes, accept_stall=accept_stall)
     checks = live.check_stop_once(cluster, command.names, accept_stall=accept_stall)
@@ -142,6 +149,16 @@ async def _check(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     return live.check_stop_once(cluster, command.names, slow_hosts=watch.slow_hosts, accept_stall=accept_stall)
 
 
+def _check_reservations(changes: ChangeLog, members: Sequence[str]) -> list[Check]:
+    """Refuse to stop ``members`` while the lock is reserved for another node whose shutdown is still pending."""
+    for node, until in changes.reserved_until.items():
+        is_reserved = changes.cluster.now() < until and changes.power.find_pending(node) is not None
+        if is_reserved and members and node not in members:
+            why = "two members could go down at the same time"
+            return [Check("LOCK", REFUSED, f"locked until {node} has rebooted", why, "wait for that reboot")]
+    return []
+
+
 async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check]:
     """Do the work of :func:`node_stop.prepare_stop`, but wait on the lab's clock, which the script shares."""
     cluster, clock = changes.cluster, changes.clock
@@ -151,4 +168,8 @@ async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check
         await clock.sleep(live.find_checker_delay(view, members))
         await clock.within(live.SETTLE_TIMEOUT, lambda: live.has_settled(cluster.view(), members))
     checks = live.check_stop_once(cluster, command.names, accept_stall="--accept-stall" in command.flags)
-    return [*checks, live.check_leaders(cluster.view(), members)] if members else checks
+    if members:
+        checks = [*checks, live.check_leaders(cluster.view(), members)]
+    if is_allowed(checks):
+        changes.reserved_until |= {member.name: cluster.now() + command.hold for member in members}
+    return checks

@@ -12,6 +12,7 @@ from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.nodes import helm
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
+from harness.addons.lab.nodes.power import NodePower
 from harness.addons.lab.protocols import LabCluster
 from harness.executor import LabExecutor
 from harness.procedures.request import PlanRequest
@@ -48,6 +49,9 @@ class ChangeLog:
         """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
         self.stopped_request: PlanRequest | None = None
         """The change that ``ovnswap apply`` started but could not finish, if any."""
+        self.power = NodePower(cluster)
+        self.reserved_until: dict[str, float] = {}
+        """The simulated time until which ``ovnswap apply stop`` has reserved the lock, by node."""
         self.history: list[RecordedRequest] | None = None
         """All commands, sleeps and requests in order, or None if they are not recorded. Only requests have ``what``."""
 

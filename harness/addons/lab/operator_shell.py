@@ -70,7 +70,7 @@ class OperatorShell(ShellHooks):
         super().__init__()
         assert isinstance(changes.clock, ScriptClock), "only the script clock works without an event loop"
         self.changes, self.cluster, self.clock, self._namespace = changes, changes.cluster, changes.clock, namespace
-        self.containers = Containers(self.cluster, self.clock, lambda: changes.call)
+        self.containers = Containers(self.cluster, self.clock, lambda: changes.call, power=changes.power)
         self.objects = LabObjects(self.cluster, self.clock)
         self.in_process_kubectl = InProcessKubectl(changes, self.objects, self.containers, alone=True)
         self._files, self._in_program = FileTree(), False
@@ -81,6 +81,7 @@ class OperatorShell(ShellHooks):
             self._files.write(join_path(self.home, name), text.encode())
         self.clients: dict[str, ShellProgram] = {"kubectl": self._kubectl, "ssh": self._ssh, "timeout": self._timeout}
         self.clients |= {"helm": self._script, "kubectl-ko": self._plugin, "ovnswap": self._ovnswap}
+        self.clients["talosctl"] = self._script
         programs = standard_programs(self.clock.sleep, "lab", lambda: self.clock.stamp(self.cluster.kube.now()))
         self.shell = Shell(
             programs | self.clients, ProcessFiles(self._files), {"HOME": "/root"}, _raise_unsupported, watcher=self
@@ -116,7 +117,7 @@ class OperatorShell(ShellHooks):
             if not re.match(rb"#!.*\b(?:ba)?sh\n|(?!#!)", bytes(shell.files.read(call.name))):  # type: ignore[arg-type]
                 raise Unknown(f"{call.name} is not a shell script")
             return await shell.call(["bash", call.name, *call.words], call.streams, functions=False)
-        if call.name == "lacking" and self._in_program:  # The lab's helm and kubectl-ko call this to refuse a command.
+        if call.name == "lacking" and self._in_program:  # The lab's own scripts call this to refuse a command.
             raise Unknown(f"{shlex.join(call.words)}: not supported by the lab")
         if program is None:
             self.changes.missing_programs[call.name] = None
@@ -139,8 +140,8 @@ class OperatorShell(ShellHooks):
             self.changes.record_command(argv, _format_call_stack(call))
 
     async def _script(self, call: ProgramCall) -> int:
-        if call.name == "helm":
-            self._record_command(call, ["helm", *call.words])
+        if call.name in ("helm", "talosctl"):
+            self._record_command(call, [call.name, *call.words])
         text = resources.files("harness.addons.lab").joinpath("programs", call.name).read_text(encoding="utf-8")
         text, inner = text.replace("kube-system", self.cluster.spec.namespace), call.shell.create_subshell()
         inner.variables |= {"OVNSWAP_LAB_HERE": self.here[0], "OVNSWAP_LAB_CLOCK": "played"}

@@ -31,7 +31,7 @@ def base_python_path() -> str:
 def read_bundled_file(name: str) -> str:
     """Return the contents of a bundled file that the lab installs in its state directory."""
     package, folder = (
-        ("addons.lab", "programs") if name in ("helm", KUBECTL_PLUGIN) else ("addons.lab.sandbox", "inside")
+        ("addons.lab", "programs") if name in ("helm", "talosctl", KUBECTL_PLUGIN) else ("addons.lab.sandbox", "inside")
     )
     return resources.files(f"harness.{package}").joinpath(folder, name).read_text(encoding="utf-8")
 

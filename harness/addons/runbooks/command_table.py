@@ -37,7 +37,7 @@ Such a command marks a procedure as a recovery.
 NO_MATCHING_RULE = "no lint rule covers this command, and no lab could run it"
 _KNOWN_WITHOUT_STEP = re.compile(
     r"kubectl (?:ko (?:[ns]b restore|reload|\w+ctl)|apply|create|replace|edit|run|debug|patch|set|annotate|rollout undo"
-    r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh|\S*/|.*cluster/)"
+    r"|label (?!no)|delete|scale|cp|exec \S+ -- (?!.*cluster/))|(?!kubectl|ssh|sleep|(?:ba)?sh\b|\S*/|.*cluster/)"
 )
 """Matches commands that have no corresponding step, but are valid if their program is a known one.
 

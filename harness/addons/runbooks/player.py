@@ -57,6 +57,7 @@ _PLACEHOLDER_PATTERN = re.compile(f"{PLACEHOLDER_OPEN}([^{PLACEHOLDER_CLOSE}]*){
 _SUBSTITUTED_PROGRAMS = (
     "kubectl",
     "helm",
+    "talosctl",
     "ovnswap",
     "grep",
     "awk",
@@ -302,7 +303,8 @@ class RunbookInterpreter(OperatorShell):
             call = replace(call, words=(words := self._substitute_placeholders(words))[1:])
         if self.page and not shell.place and call.name == "cd":
             shell.files.make_folder(words[-1])
-        is_remote = self.locations[-1][0] or call.name.endswith("-appctl") or "reboot" in words[:2]
+        stops_machine = call.name == "shutdown" or "reboot" in words[:2]
+        is_remote = self.locations[-1][0] or call.name.endswith("-appctl") or stops_machine
         if self.page and not shell.place and is_remote and (program is None or call.name in NODE_PROGRAMS):
             remote_command = f"cd {shell.files.cwd} && " * (shell.files.cwd != self.home) + shlex.join(words)
             code = await self.run_on_nodes(

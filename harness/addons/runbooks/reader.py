@@ -330,7 +330,7 @@ def is_maintenance(data: bytes, name: str) -> bool:
         return False
     commands = [part.text for part in markdown.parse_runbook_parts(text) if isinstance(part, SourceCommand)]
     has_drain = any(isinstance(part, RunbookCommand) and part.verb == "drain" for part in parsed)
-    return has_drain or any(re.search(r"\breboot\b", command) for command in commands)
+    return has_drain or any(re.search(r"\breboot\b|\bshutdown (?:-\S+ )*-r\b", command) for command in commands)
 
 
 def infer_clusters(data: bytes, name: str, verb: str = "") -> list[InferredCluster]:

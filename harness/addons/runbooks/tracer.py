@@ -64,6 +64,7 @@ DETECTION_SECONDS = 60.0
 _MUTATING_PROGRAMS = (
     "kubectl",
     "helm",
+    "talosctl",
     "sleep",
     *NODE_PROGRAMS,
     "ln",

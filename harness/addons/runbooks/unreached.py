@@ -78,6 +78,7 @@ _PATTERNS = {
     Effect.STOPS_MACHINE: re.compile(
         rf"{_COMMAND_START}(?:/\S*/)?(?:reboot|poweroff|halt|shutdown(?! -c)|init [06])"
         r"(?= ?(?:$|[;&|)\],>])| (?:[-+$\d#]|now\b|\w+[:=]|[A-Z]+$|fi\b|sleep |echo |exit\b))"
+        rf"|\btalosctl {_OPTIONS}(?:reboot|shutdown|reset|upgrade)(?![\w-])"
     ),
     Effect.DRAINS_NODE: re.compile(rf"{_KUBECTL}drain "),
     Effect.RESTARTS_POD: re.compile(

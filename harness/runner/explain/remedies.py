@@ -41,6 +41,9 @@ ROLL_ONE_POD = Remedy(
 )
 DELETE_ONE_POD = Remedy("delete one pod at a time, and only while all other members are running", "AwaitInOrder")
 CHECK_BEFORE_STOP = Remedy("run ovnswap check stop NODE --wait 15m before each drain, reboot or pod deletion")
+REBOOT_WITHOUT_DELAY = Remedy(
+    "no check can see a pending shutdown, so use shutdown -r now, directly after ovnswap check stop NODE --wait 15m"
+)
 KICK_WHILE_DOWN = Remedy(
     "kick only the departing member, and only while all others are running", "AwaitInOrder, Remove"
 )

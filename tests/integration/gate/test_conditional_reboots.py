@@ -85,6 +85,8 @@ def test_reboot_removes_request_and_changes_boot_id(tmp_path: Path) -> None:
         ("a.sh", 'fail "$n is stuck; reboot it by hand"', False),
         ("a.sh", 'fail "$n drain timed out"', False),
         ("a.sh", "ssh $n shutdown -c", False),
+        ("a.sh", 'talosctl -e 10.0.0.1 -n "$n" reboot', True),
+        ("a.sh", "talosctl -n $n get members", False),
         ("a.sh", "kubectl delete pod -n $NS -l app=ovs", False),
         ("a.py", "reboot = pool.shutdown()", False),
         ("a.yml", "- set_fact:\n    reboot: true\n  when: patched", False),

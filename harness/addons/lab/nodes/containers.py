@@ -10,6 +10,7 @@ from fake_kube.objects import Object, uid
 from harness.addons.lab.clock import LabClock
 from harness.addons.lab.nodes.backends import SimulatedNodes, create_nodes
 from harness.addons.lab.nodes.helm import HelmRelease
+from harness.addons.lab.nodes.power import NodePower
 from harness.addons.lab.nodes.system_tools import system_programs
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.shell.coreutils import standard_programs
@@ -50,7 +51,12 @@ class Containers:
     """
 
     def __init__(
-        self, cluster: LabCluster, times: LabClock, called: Callable[[], CallSite] = lambda: ("", (), ())
+        self,
+        cluster: LabCluster,
+        times: LabClock,
+        called: Callable[[], CallSite] = lambda: ("", (), ()),
+        *,
+        power: NodePower | None = None,
     ) -> None:
         self.unknown: dict[str, dict[CallSite, float]] = {}
         self.stubs: Mapping[str, ShellProgram] = {}
@@ -58,6 +64,7 @@ class Containers:
         self._current_call = called
         self._cluster = cluster
         self._clock = times
+        self._power = power or NodePower(cluster)
         self.nodes = create_nodes(cluster)
         self._container_files: dict[tuple[str, int], FileTree] = {}
         self._boot_ids: dict[str, str] = {}
@@ -117,7 +124,7 @@ class Containers:
             raise NotRunning(f"ssh: connect to host {node} port 22: No route to host")
         files = ProcessFiles(self.node_files(machine.name))
         files.cwd = "/root"
-        programs = {**system_programs(self._cluster, machine.name), "helm": self.helm_release.run_helm}
+        programs = {**system_programs(self._cluster, machine.name, self._power), "helm": self.helm_release.run_helm}
         return self._create_shell(machine.name, files, {}, programs)
 
     def node_files(self, node: str) -> FileTree:

@@ -7,95 +7,124 @@ on the correct node.
 from __future__ import annotations
 
 import re
-import shlex
 from functools import partial
 
 from fake_kube.objects import uid
+from harness.addons.lab.nodes.power import REBOOT_DURATION as REBOOT_DURATION  # noqa: PLC0414
+from harness.addons.lab.nodes.power import NodePower
+from harness.addons.lab.nodes.power_commands import decline, power_programs
 from harness.addons.lab.protocols import LabCluster
-from harness.addons.lab.shell.coreutils import split_options
-from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
-from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram
+from harness.addons.lab.shell.options import parse_options
+from harness.cluster.faults import Fault, FaultKind
 
-REBOOT_DURATION = 60.0
-"""The downtime of a rebooting machine, in simulated seconds."""
+_IGNORED_SYSTEMCTL_OPTIONS = (
+    "q|quiet f|force i|ignore-inhibitors check-inhibitors= message= l|full system "
+    "no-ask-password no-block no-pager no-wall"
+)
+_CRICTL_CONNECTION_OPTIONS = "r|runtime-endpoint= i|image-endpoint= c|config= t|timeout="
+_CRICTL_FORMS = "ps [-q] [--name NAME], stop ID and rm [-f] ID"
+_NAME_FILTER = re.compile(r"\^?[\w.|-]*\$?")
+"""The regular expressions for ``crictl ps --name`` that mean the same in Go and in Python."""
 
 
-def system_programs(cluster: LabCluster, node: str) -> dict[str, ShellProgram]:
-    """Return the system tools of ``node``, by name."""
-    kube = cluster.kube
-
-    async def systemctl(call: ProgramCall) -> int:
-        options, args = split_options(call.words)
-        verb, units = (args or [""])[0], [word.removesuffix(".service") for word in args[1:]]
-        verb = {"disable": "stop", "enable": "start"}.get(verb, verb) if "now" in options else verb
-        if verb in ("reboot", "poweroff", "halt"):
-            return power(back=verb == "reboot")
-        if verb == "daemon-reload" or (verb == "restart" and units in (["containerd"], ["crio"])):
-            return 0  # Containers keep running (KillMode=process in containerd.service).
-        if units != ["kubelet"] or verb not in ("stop", "start", "restart"):
-            raise Unknown(
-                f"systemctl {' '.join(call.words)}: not supported by the lab (try reboot, or stop|start kubelet)"
-            )
-        if verb == "stop":
-            cluster.inject(Fault(FaultKind.KUBELET_STOP, (node,)))
-        elif kube.is_kubelet_stopped(node):
-            cluster.inject(Fault(FaultKind.KUBELET_START, (node,)))
-        elif verb == "restart":
-            with cluster.guard():
-                kube.restart_kubelet(node)
-        return 0
-
-    def power(*, back: bool) -> int:
-        """Power off the machine immediately. If ``back`` is set, power it on after :data:`REBOOT_DURATION` seconds."""
-        if back:
-            cluster.arm(FaultPlan((TimedFault(REBOOT_DURATION, Fault(FaultKind.NODE_UP, (node,))),)))
-        cluster.inject(Fault(FaultKind.NODE_DOWN, (node,)))
-        return 0
-
-    async def reboot(call: ProgramCall) -> int:
-        return power(back=call.name == "reboot" or bool({"-r", "6"}.intersection(call.words)))
-
-    async def crictl(call: ProgramCall) -> int:
-        """List or stop containers. Stopping affects only ovn-central containers, which the kubelet then restarts."""
-        options, args = split_options(shlex.split(re.sub(r"(--\w+) (?=\w)", r"\1=", shlex.join(call.words))), "o")
-        verb, ids = (args or [""])[0], args[1:]
-        if verb not in ("ps", "stop", "rm") or bool(ids) is (verb == "ps"):
-            raise Unknown(f"crictl {' '.join(call.words)}: the lab supports only ps [--name=NAME], stop ID and rm ID")
-        with cluster.guard():
-            running = [pod for pod in kube.pods.values() if pod.node == node and pod.running]
-            pods_by_id = {uid("container", pod.name).replace("-", "")[:13]: pod for pod in running}
-            names = {
-                container_id: str(pod.item["spec"]["containers"][0]["name"]) for container_id, pod in pods_by_id.items()
-            }
-            if verb == "ps":
-                matching = {
-                    container_id: name for container_id, name in names.items() if options.get("name", "") in name
-                }
-                lines = [*matching] if "q" in options else ["CONTAINER      STATE    NAME"]
-                lines += (
-                    []
-                    if "q" in options
-                    else [f"{container_id}  Running  {name}" for container_id, name in matching.items()]
-                )
-                call.write_lines(lines)
-            for container_id in ids if verb == "stop" or "f" in options else ():
-                container = (
-                    cluster.machines.containers.get(pods_by_id[container_id].name)
-                    if container_id in pods_by_id
-                    else None
-                )
-                if container is not None and not container.has_exited:
-                    container.crash()
-        return 0
-
+def system_programs(cluster: LabCluster, node: str, power: NodePower | None = None) -> dict[str, ShellProgram]:
+    """Return the system tools of ``node``, by name. Pass ``power`` to share pending shutdowns between shells."""
+    power = power or NodePower(cluster)
     address = next(machine.address for machine in cluster.machines if machine.name == node)
-    power_commands = dict.fromkeys(("reboot", "shutdown", "poweroff", "halt", "init"), reboot)
-    return {"systemctl": systemctl, "crictl": crictl, "ip": partial(_run_ip_command, address), **power_commands}
+    return {
+        "systemctl": partial(_run_systemctl, cluster, power, node),
+        "crictl": partial(_run_crictl, cluster, node),
+        "ip": partial(_run_ip_command, address),
+        **power_programs(power, node),
+    }
+
+
+async def _run_systemctl(cluster: LabCluster, power: NodePower, node: str, call: ProgramCall) -> int:
+    options, operands = parse_options("systemctl", call.words, "now", ignored=_IGNORED_SYSTEMCTL_OPTIONS)
+    match [word.removesuffix(".service") for word in operands]:
+        case ["reboot" | "poweroff" | "halt" as verb]:
+            power.stop(node, reboots=verb == "reboot")
+        case ["daemon-reload"] | ["restart", "containerd" | "crio"]:
+            pass  # Containers keep running (KillMode=process in containerd.service).
+        case ["stop" | "start" | "restart" as verb, "kubelet"]:
+            _control_kubelet(cluster, node, verb)
+        case ["disable" | "enable" as verb, "kubelet"] if "now" in options:
+            _control_kubelet(cluster, node, "stop" if verb == "disable" else "start")
+        case _:
+            raise decline("systemctl", call, "reboot, poweroff, stop|start|restart kubelet and restart containerd")
+    return 0
+
+
+def _control_kubelet(cluster: LabCluster, node: str, verb: str) -> None:
+    if verb == "stop":
+        cluster.inject(Fault(FaultKind.KUBELET_STOP, (node,)))
+    elif cluster.kube.is_kubelet_stopped(node):
+        cluster.inject(Fault(FaultKind.KUBELET_START, (node,)))
+    elif verb == "restart":
+        with cluster.guard():
+            cluster.kube.restart_kubelet(node)
+
+
+async def _run_crictl(cluster: LabCluster, node: str, call: ProgramCall) -> int:
+    """List or stop containers. Stopping affects only ovn-central containers, which the kubelet then restarts."""
+    _, command = parse_options("crictl", call.words, ignored=_CRICTL_CONNECTION_OPTIONS, stop_at_operand=True)
+    match command:
+        case ["ps", *words]:
+            return _list_containers(cluster, node, call, words)
+        case ["stop", *words]:
+            _, ids = parse_options("crictl stop", words, ignored="t|timeout=")
+            can_stop = True
+        case ["rm", *words]:
+            options, ids = parse_options("crictl rm", words, "f|force")
+            can_stop = "f" in options
+        case _:
+            raise decline("crictl", call, _CRICTL_FORMS)
+    if not ids or not all(ids):
+        raise decline("crictl", call, _CRICTL_FORMS)
+    with cluster.guard():
+        for container_id, pod in _find_running_pods(cluster, node).items():
+            if not container_id.startswith(tuple(ids)):  # The runtime accepts a prefix of an ID.
+                continue
+            if not can_stop:
+                return call.fail(f'container "{container_id}" is running, please stop it first')
+            container = cluster.machines.containers.get(pod)
+            if container is not None and not container.has_exited:
+                container.crash()
+    return 0
+
+
+def _list_containers(cluster: LabCluster, node: str, call: ProgramCall, words: list[str]) -> int:
+    # The lab keeps no exited containers, so --all lists the same ones.
+    options, operands = parse_options("crictl ps", words, "q|quiet name= s|state=", ignored="a|all")
+    name_filter = options.get("name", "")
+    if operands or options.get("s", "running").lower() != "running" or not _NAME_FILTER.fullmatch(name_filter):
+        raise decline("crictl", call, _CRICTL_FORMS)
+    lines = [] if "q" in options else ["CONTAINER      STATE    NAME"]
+    with cluster.guard():
+        for container_id, pod in _find_running_pods(cluster, node).items():
+            name = str(cluster.kube.pods[pod].item["spec"]["containers"][0]["name"])
+            if re.search(name_filter, name):
+                lines.append(container_id if "q" in options else f"{container_id}  Running  {name}")
+    call.write_lines(lines)
+    return 0
+
+
+def _find_running_pods(cluster: LabCluster, node: str) -> dict[str, str]:
+    """Return the names of the running pods on ``node``, by the ID of their container."""
+    running = (pod.name for pod in cluster.kube.pods.values() if pod.node == node and pod.running)
+    return {uid("container", name).replace("-", "")[:13]: name for name in running}
 
 
 async def _run_ip_command(address: str, call: ProgramCall) -> int:
-    if call.words[:2] not in (["addr", "show"], ["a", "show"], ["address", "show"]):
-        raise Unknown(f"ip {' '.join(call.words)}: the lab supports only ip addr show [to ADDRESS]")
-    if call.words[2:] in ([], ["to", address]):
+    _, operands = parse_options("ip", call.words)
+    match operands:
+        case ["a" | "addr" | "address", "show"]:
+            is_selected = True
+        case ["a" | "addr" | "address", "show", "to", wanted] if "/" not in wanted:
+            is_selected = wanted == address
+        case _:
+            raise decline("ip", call, "ip addr show [to ADDRESS]")
+    if is_selected:
         call.write(f"2: eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500\n    inet {address}/24 scope global eth0\n")
     return 0

@@ -51,7 +51,7 @@ VISIBLE_PATHS = (
 EXTERNAL_PROGRAMS = (
     *("aws", "az", "crictl", "ctr", "curl", "docker", "etcdctl", "gcloud", "govc", "halt", "ipmitool", "iptables"),
     *("kubeadm", "nerdctl", "nft", "openstack", "pdsh", "podman", "poweroff", "pssh", "reboot", "scp", "service"),
-    *("shutdown", "systemctl", "talosctl", "terraform", "virsh"),
+    *("init", "shutdown", "systemctl", "talosctl", "terraform", "virsh"),
 )
 """Programs that act on infrastructure that the lab does not model. The lab rejects them even if they are installed."""
 
@@ -229,6 +229,7 @@ def _prepare_mounts(folder: Path) -> list[str]:
     }
     texts |= dict.fromkeys(("cp", "install", "ls", "mv", "ovsdb-tool", "rm"), read_bundled_file("typed_here"))
     texts |= dict.fromkeys(("lacking", *EXTERNAL_PROGRAMS), read_bundled_file("lacking"))
+    texts["talosctl"] = read_bundled_file("talosctl")  # It rejects everything except a reboot.
     texts |= dict.fromkeys(filter(shutil.which, WRAPPER_PROGRAMS), read_bundled_file("runs_another"))
     texts["ovnswap"] = '#!/bin/bash\nexec kubectl ovnswap "$@"\n'
     texts["sh"] = '#!/bin/bash\nexec /bin/bash "$@"\n'  # Only bash reports line numbers and missing commands.

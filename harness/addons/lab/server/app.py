@@ -107,7 +107,7 @@ class ApiServer(ChangeLog):
 
     @cached_property
     def _containers(self) -> Containers:
-        return Containers(self.cluster, self.clock, lambda: self.call)
+        return Containers(self.cluster, self.clock, lambda: self.call, power=self.power)
 
     @cached_property
     def _kubectl(self) -> InProcessKubectl:

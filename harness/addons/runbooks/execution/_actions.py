@@ -6,9 +6,11 @@ The actions are derived from the effect of each request, so they do not depend o
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from harness.addons.lab.kube.requests import RecordedRequest
+from harness.addons.lab.nodes.power import NodePower, PendingShutdown
 from harness.addons.runbooks.execution.observed_steps import find_kicks
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
@@ -40,11 +42,14 @@ class _State:
 class ActionReporter:
     """Compares the cluster before and after each change, and passes the difference to ``observer``."""
 
-    def __init__(self, cluster: SimulatedExecutor, observer: Observer) -> None:
-        self._cluster, self._observer = cluster, observer
+    def __init__(self, cluster: SimulatedExecutor, observer: Observer, power: NodePower) -> None:
+        self._cluster, self._observer, self._power = cluster, observer, power
         self._trace = observer.trace = RunTrace(started=0.0)  # Include the faults before the program's start.
         self.request_numbers: dict[int, int] = {}
         """The number of the request that made each action, by the action's index in the observer's trace."""
+        self.delayed_actions: set[int] = set()
+        """The indexes of the actions that a pending shutdown made after its command had returned."""
+        self._shutdown_requests: dict[PendingShutdown, RecordedRequest] = {}
         self.stopped_nodes: list[str] = []
         self.has_stopped_machine = False
         self._open: dict[int, tuple[RecordedRequest, str, _State]] = {}
@@ -68,10 +73,31 @@ class ActionReporter:
             self._report(*self._open.pop(request.number))
         self._assign_actions(request)  # A plan reports its own actions.
 
-    def _assign_actions(self, request: RecordedRequest) -> None:
-        """Record that ``request`` made the actions that were traced since the last call."""
-        for index in range(len(self.request_numbers), len(self._trace.changes)):
+    @contextmanager
+    def watch_shutdown(self, shutdown: PendingShutdown) -> Iterator[None]:
+        """Report the stop in the ``with`` block as an action of the request that scheduled ``shutdown``."""
+        self.poll()
+        self._observer.look(self._cluster.view())
+        before = self._read_state(shutdown.node)
+        yield
+        request = self._shutdown_requests.get(shutdown)
+        if request is None:  # A background job scheduled it after its request had ended.
+            return
+        self.has_stopped_machine = True
+        if before.running:
+            index = len(self._trace.changes)
+            self._report_action(STOP_SERVERS, (shutdown.node,), before)
             self.request_numbers[index] = request.number
+            self.delayed_actions.add(index)
+        # A command that is still running on the node must not be blamed for the same stop.
+        for number, (running, node, _) in [*self._open.items()]:
+            if node == shutdown.node:
+                self._open[number] = running, node, self._read_state(node)
+
+    def _assign_actions(self, request: RecordedRequest) -> None:
+        """Record that ``request`` made the traced actions that have no request yet."""
+        for index in range(len(self._trace.changes)):
+            self.request_numbers.setdefault(index, request.number)
 
     def _read_state(self, node: str) -> _State:
         machine = self._cluster.machines.find_by_name(node)
@@ -88,28 +114,33 @@ class ActionReporter:
         """Report what ``request`` has changed since the state ``before``, and return the current state."""
         after = self._read_state(node)
         self.has_stopped_machine |= before.is_powered and not after.is_powered
+        if (shutdown := self._power.find_pending(node)) is not None:
+            self._shutdown_requests.setdefault(shutdown, request)
         if node:
             changes = [*_diff_node(request, node, before, after, is_last=request.number not in self._open)]
         else:
             changes = [*_diff_nodes(before.view, after.view), *_diff_workloads(before, after)]
         for name, arguments in changes:
-            action = OperatorAction(before.at, OPERATOR, name, arguments, before.view)
-            earlier_violations = len(self._observer.monitor.violations)
-            self._observer.monitor.act(action)
-            self._trace.record_change(action, self._observer.monitor.violations[earlier_violations:])
+            self._report_action(name, arguments, before)
             self._assign_actions(request)
-            if name == STOP_SERVERS:
-                self.stopped_nodes.append(node)
-            elif name == "delete_pod":
-                self.stopped_nodes += [pod.node for pod in before.view.pods if pod.name == arguments[0] and pod.node]
-            elif name == "kick":
-                self._observer.monitor.record_response(action, KICK_ACCEPTED_PREFIXES[0])
         # The lab runs helm like a command on a node. The properties only check its result, but it can be the cause.
         if request.what.startswith(f"exec in {request.exec_target}: helm "):
             for name, arguments in _diff_specs(before.view, after.view):
                 self._trace.record_change(OperatorAction(before.at, OPERATOR, name, arguments, before.view), ())
             self._assign_actions(request)
         return after
+
+    def _report_action(self, name: str, arguments: tuple[object, ...], before: _State) -> None:
+        action = OperatorAction(before.at, OPERATOR, name, arguments, before.view)
+        earlier_violations = len(self._observer.monitor.violations)
+        self._observer.monitor.act(action)
+        self._trace.record_change(action, self._observer.monitor.violations[earlier_violations:])
+        if name == STOP_SERVERS:
+            self.stopped_nodes.append(str(arguments[0]))
+        elif name == "delete_pod":
+            self.stopped_nodes += [pod.node for pod in before.view.pods if pod.name == arguments[0] and pod.node]
+        elif name == "kick":
+            self._observer.monitor.record_response(action, KICK_ACCEPTED_PREFIXES[0])
 
 
 def _find_node(request: RecordedRequest, view: ClusterView) -> str:

@@ -147,6 +147,8 @@ def _attribute_quorum_loss(
         cause = replace(cause, remedy=remedies.CHECK_BEFORE_STOP)
     if cause.remedy is None and change is not None:
         cause = replace(cause, remedy=remedies.CHECK_BEFORE_STOP)
+    if evidence.is_delayed(cause.change):
+        cause = replace(cause, remedy=remedies.REBOOT_WITHOUT_DELAY)
     return replace(_build_blame(evidence, failure, cause, at), loss=loss)
 
 

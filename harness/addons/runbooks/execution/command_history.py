@@ -12,7 +12,7 @@ from harness.addons.runbooks.execution.observed_steps import StepObserver
 from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.procedures.steps import Step
 
-_CLUSTER_COMMAND = re.compile(r"(?:kubectl|ssh|helm|ovnswap) ")
+_CLUSTER_COMMAND = re.compile(r"(?:kubectl|ssh|helm|talosctl|ovnswap) ")
 
 
 @dataclass(slots=True)

@@ -17,8 +17,9 @@ class ScriptEvidence(CauseFinder):
     """The evidence of a finished script run that ``observer`` has traced. The script's lines take the place of steps.
 
     ``requests`` are the script's changes, and ``calls`` are all of its commands. ``numbers`` maps the index of each
-    traced action to the number of the request that made it. ``faults`` are the injected faults. Unlike the observer,
-    this object can be sent to another process.
+    traced action to the number of the request that made it. ``faults`` are the injected faults.
+    ``delayed_actions`` are the indexes of the stops that a ``shutdown`` command scheduled. Unlike the observer, this
+    object can be sent to another process.
     """
 
     def __init__(
@@ -29,6 +30,7 @@ class ScriptEvidence(CauseFinder):
         *,
         calls: Sequence[RecordedRequest],
         faults: Collection[Fault],
+        delayed_actions: Collection[int] = (),
     ) -> None:
         assert observer.trace is not None, "the run must have been traced"
         self.requests, self.calls = requests, calls
@@ -36,6 +38,7 @@ class ScriptEvidence(CauseFinder):
         self.samples = observer.monitor.get_property(WorstMargin).samples
         self.end = observer.lab.view()
         self._numbers = numbers
+        self._delayed = [self.changes[index] for index in sorted(delayed_actions)]
         super().__init__(
             observer.lab, observer.trace, self.samples, self.end, is_injected=lambda fault: fault in faults
         )
@@ -47,6 +50,10 @@ class ScriptEvidence(CauseFinder):
                 return self.requests[number - 1]
         return None
 
+    def is_delayed(self, change: Change | None) -> bool:
+        """Return whether ``change`` is a stop that a ``shutdown`` command scheduled for later."""
+        return any(delayed is change for delayed in self._delayed)
+
     def list_ineffective_requests(self) -> list[RecordedRequest]:
         """Return the requests that changed no member, workload, label or database file."""
         effective = set(self._numbers.values())
@@ -54,6 +61,9 @@ class ScriptEvidence(CauseFinder):
 
     def describe(self, change: Change) -> Event:
         request = self.find_request(change)
+        if request is not None and self.is_delayed(change):
+            where = f" of line {request.line}" if request.line else ""
+            return change.action.at, f"the pending shutdown{where} stopped {change.action.arguments[0]}"
         return super().describe(change) if request is None else (request.at, describe_change(request))
 
 

@@ -671,7 +671,8 @@ class _RunSupervisor:
         self.deadline = SHORT_RUN_SECONDS + self._cluster.now() if last else MAX_SCRIPT_SECONDS
         self._recovery = RecoveryObserver(self._cluster)
         self._tolerance = ScriptTolerance(self._cluster)
-        self._actions = ActionReporter(self._cluster, practice.observer)
+        self._actions = ActionReporter(self._cluster, practice.observer, changes.power)
+        changes.power.watch_shutdown = self._actions.watch_shutdown
         changes.clock.query_callbacks.append(self._actions.poll)
         changes.history = None if hits else []
         changes.plan_executor = PlanExecutor(changes, practice.observer)
@@ -743,6 +744,7 @@ class _RunSupervisor:
         """
         change_log, hits, first = self._changes, self._hits, self._observer.initial_view
         practice = self._practice
+        self._wait_for_shutdowns()
         if code == 0:
             practice.observer.ended("done", "", sum(bool(request.number) for request in change_log.requests))
         needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
@@ -830,14 +832,27 @@ class _RunSupervisor:
             output_before_damage=self._output_before_damage if not hits and self._has_safety_violation() else None,
         )
 
+    def _wait_for_shutdowns(self) -> None:
+        """Let the shutdowns start that the script has left pending. :func:`end_faults` waits for their nodes."""
+        if self.deadline == -math.inf or self._stopped():
+            return  # The script was terminated early, and its remaining commands might have cancelled them.
+        for shutdown in self._changes.power.list_pending():
+            self._changes.clock.skip(max(0.0, shutdown.due_at + SERVER_STOP_SECONDS - self._cluster.now()))
+
     def _collect_evidence(
         self, changes: Sequence[RecordedRequest], calls: Sequence[RecordedRequest], result: PracticeResult
     ) -> ScriptEvidence | None:
         is_healthy = not (result.end.lost or result.end.violations or result.end.problems)
         if self._hits and is_healthy:
             return None
-        numbers = self._actions.request_numbers
-        return ScriptEvidence(self._practice.observer, changes, numbers, calls=calls, faults=self._faults)
+        return ScriptEvidence(
+            self._practice.observer,
+            changes,
+            self._actions.request_numbers,
+            calls=calls,
+            faults=self._faults,
+            delayed_actions=self._actions.delayed_actions,
+        )
 
 
 def _lead_time(hit: PlannedFault) -> float:

@@ -17,7 +17,9 @@ UNITS = {"": 1, "ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 LONG_TIMEOUT = "3600s"
 REBOOT = re.compile(r"(sudo )?(systemctl )?reboot")
 """A command of Ansible's raw module that must run on the node itself."""
-_POWER_PROGRAM_PATH = re.compile(r"(?<![\w/])(?:/usr(?:/local)?)?/s?bin/(reboot|shutdown|poweroff|halt|systemctl)\b")
+_POWER_PROGRAM_PATH = re.compile(
+    r"(?<![\w/])(?:/usr(?:/local)?)?/s?bin/(reboot|shutdown|poweroff|halt|init|systemctl)\b"
+)
 _BOOT_ID, _BOOT_ID_COPY = "/proc/sys/kernel/random/boot_id", "/run/boot_id"
 _REBOOT_REQUIRED = ("/run/reboot-required", "/var/run/reboot-required")
 _UNREACHABLE = 255

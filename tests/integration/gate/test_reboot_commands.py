@@ -1,0 +1,131 @@
+"""Tests of scripts that reboot nodes with ``shutdown`` or ``talosctl``. All commands act on simulated nodes."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from ci.pinned import V1_16_2
+from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
+from harness.cluster.spec import ClusterSpec
+from harness.errors import BadInput, ExitCode
+from harness.rehearsal.case import PlannedFault, Position
+from harness.runner.explain import remedies
+from tests.support.cli import ovnswap
+from tests.support.gate_programs import in_a_sandbox
+
+SPEC = ClusterSpec(versions=V1_16_2)
+NODES = FIRST, SECOND, THIRD = tuple(SPEC.node_names()[:3])
+both_ways = pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
+
+
+def run(folder: Path, *lines: str, way: str = INTERPRETED, faults: tuple[PlannedFault, ...] = ()) -> ScriptRun:
+    (folder / "job.sh").write_text("\n".join([*lines, ""]))
+    return run_script(folder / "job.sh", SPEC, faults, way=way)
+
+
+@both_ways
+def test_overlapping_shutdowns_fail_after_script_has_exited(tmp_path: Path, way: str) -> None:
+    lines = f"ssh {THIRD} shutdown -r +3", f"ssh {FIRST} shutdown --reboot 3 patched"
+    result = run(tmp_path, *lines, "echo scheduled", way=way)
+    assert (result.code, result.has_lost_quorum, result.line) == (0, True, 2)
+    assert result.blame.remedy == remedies.REBOOT_WITHOUT_DELAY
+
+
+def test_overlapping_shutdowns_are_not_exempted_by_fault_on_same_node(tmp_path: Path) -> None:
+    crash = PlannedFault(1, Position.BEFORE, "crash", FIRST)
+    result = run(tmp_path, f"ssh {FIRST} shutdown -r +3", f"ssh {THIRD} shutdown -r +3", faults=(crash,))
+    assert (result.has_lost_quorum, result.line) == (True, 2)
+
+
+def test_staggered_shutdowns_pass(tmp_path: Path) -> None:
+    result = run(tmp_path, f"ssh {SECOND} shutdown -r +5", f"ssh {THIRD} shutdown -r")
+    assert (result.failures, result.stopped_nodes, result.has_stopped_machine) == ((), (THIRD, SECOND), True)
+
+
+def test_cancelled_shutdown_passes(tmp_path: Path) -> None:
+    result = run(tmp_path, f"ssh {SECOND} shutdown -r", f"ssh {THIRD} shutdown -r", f"ssh {THIRD} shutdown -c")
+    assert (result.failures, result.stopped_nodes) == ((), (SECOND,))
+
+
+def test_shutdown_is_attributed_to_its_line_while_other_command_runs_on_node(tmp_path: Path) -> None:
+    result = run(tmp_path, f"ssh {SECOND} shutdown -r", f"ssh {THIRD} shutdown -r", f"ssh {THIRD} sleep 70")
+    assert (result.line, result.stopped_nodes) == (2, (SECOND, THIRD))
+
+
+@pytest.mark.parametrize(
+    ("command", "loses_quorum"), [("check stop", True), ("apply stop", False), ("apply stop --hold 1m", True)]
+)
+def test_only_reservation_protects_pending_shutdown(tmp_path: Path, command: str, loses_quorum: bool) -> None:
+    # With --hold 1m, the reservation expires while the first shutdown is still pending.
+    steps = (f"ovnswap {command} {SECOND}", f"ssh {SECOND} shutdown -r +2", f"ovnswap {command} {THIRD} --wait 9m")
+    result = run(tmp_path, "set -e", *steps, f"ssh {THIRD} shutdown -r +1")
+    assert (result.code, result.has_lost_quorum) == (0, loses_quorum), result.output
+
+
+@in_a_sandbox
+@pytest.mark.needs_libraries
+@pytest.mark.parametrize(
+    ("task", "loses_quorum"),
+    [("command: /sbin/shutdown -r +2", True), ("reboot: {pre_reboot_delay: 60, post_reboot_delay: 160}", False)],
+)
+def test_playbook_is_checked_during_delayed_shutdown(tmp_path: Path, task: str, loses_quorum: bool) -> None:
+    play = f"- hosts: {SECOND},{THIRD}\n  gather_facts: false\n  serial: 1\n  tasks:\n    - {task}\n"
+    (tmp_path / "site.yml").write_text(play)
+    result = run_script(tmp_path / "site.yml", SPEC)
+    assert (result.code, result.refused, result.stopped_nodes) == (0, (), (SECOND, THIRD)), result.output
+    assert (result.has_lost_quorum, result.line) == (loses_quorum, 5)
+
+
+@both_ways
+def test_talosctl_reboot_waits_for_node(tmp_path: Path, way: str) -> None:
+    second = f"talosctl reboot --nodes={SPEC.address(THIRD)} -m powercycle --timeout 1h5m"
+    result = run(tmp_path, "set -e", f"talosctl -e lb --context prod -n {FIRST} reboot", "sleep 20", second, way=way)
+    assert (result.code, result.failures, result.refused, result.stopped_nodes) == (0, (), (), (FIRST, THIRD))
+    assert result.changes[1].typed == second
+
+
+@both_ways
+@pytest.mark.parametrize(
+    "lines",
+    [
+        (f"talosctl reboot -n {FIRST} --wait=false", f"talosctl reboot -n {SECOND} --wait=false"),
+        ("echo both", f"talosctl reboot -n {FIRST},{SECOND}"),
+    ],
+)
+def test_talosctl_reboots_fail_if_they_overlap(tmp_path: Path, lines: tuple[str, str], way: str) -> None:
+    result = run(tmp_path, *lines, way=way)
+    assert (result.code, result.has_lost_quorum, result.line) == (0, True, 2)
+
+
+def test_talosctl_reboot_fails_after_timeout(tmp_path: Path) -> None:
+    result = run(tmp_path, f"talosctl reboot -n {THIRD} --timeout=20s || echo $? $SECONDS")
+    assert result.output.split()[-2:] == ["1", "20"]
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ["reboot", "upgrade -n NODE", "reset --reboot -n NODE", "reboot -n NODE --help", "reboot -n NODE --wait false"],
+)
+def test_talosctl_declines_other_forms(tmp_path: Path, arguments: str) -> None:
+    command = f"talosctl {arguments.replace('NODE', THIRD)}"
+    with pytest.raises(BadInput, match=f"{command}: not supported"):
+        run(tmp_path, command)
+
+
+@in_a_sandbox
+def test_sandbox_reports_declined_power_commands(tmp_path: Path) -> None:
+    result = run(tmp_path, f"talosctl shutdown -n {THIRD}", f"ssh {THIRD} init q", way=SANDBOX)
+    assert [(command.line, command.changes) for command in result.refused] == [(1, True), (2, True)]
+    assert not result.has_stopped_machine
+
+
+@pytest.mark.parametrize("command", ["ssh <node> sudo shutdown -r now", "talosctl reboot --nodes <node>"])
+def test_lint_runs_runbook_that_reboots_placeholder(tmp_path: Path, command: str) -> None:
+    page = tmp_path / "patch.md"
+    page.write_text(f"# Patch a node\n\n```sh\novnswap check stop <node> --wait 5m\n{command}\n```\n")
+    result = ovnswap("lint", str(page), "-o", "json", "--kube-ovn", "v1.16.2")
+    assert result.exit_code == ExitCode.OK, result.stderr
+    assert json.loads(result.stdout)["findings"] == []
