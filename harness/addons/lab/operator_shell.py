@@ -11,6 +11,7 @@ import re
 import shlex
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from importlib import resources
 from typing import Any
 
@@ -27,6 +28,7 @@ from harness.addons.lab.script_paths import SCRIPT_ROOT, choose_script_directory
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
+from harness.addons.lab.shell.options import parse_options
 from harness.addons.lab.shell.tar import reject_tar
 from harness.addons.lab.workloads import targets_absent_application
 
@@ -38,6 +40,13 @@ NODE_PROGRAMS = ("cp", "install", "ls", "mv", "ovsdb-tool", "rm", "unlink")
 """Programs that run on the nodes in ``OperatorShell.here``, instead of locally, if they use the database directory."""
 DEFAULT_VARIABLES = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _CLIENT_OPTIONS = ("context", "kubeconfig", "namespace", "request-timeout")
+_EXEC_OPTIONS = (*_CLIENT_OPTIONS, "as", "cluster", "container", "pod-running-timeout", "quiet", "stdin", "tty", "user")
+_IGNORED_SSH_OPTIONS = "4 6 A a C K k q T t v X x Y y B= b= c= E= e= F= I= i= J= l= m= p= S="
+"""The options that only affect how ssh connects. The sandbox's ``ssh`` accepts the same options."""
+_UNSUPPORTED_SSH_SETTING = re.compile(
+    r"(?im)^\s*(ForkAfterAuthentication|HostName|LocalCommand|RemoteCommand|SessionType|StdinNull)\b"
+)
+"""The settings of ``ssh -o`` that change which command runs, or where and how it runs."""
 
 
 def run_to_completion(work: Coroutine[Any, Any, int]) -> int:
@@ -187,6 +196,8 @@ class OperatorShell(ShellHooks):
             return await self._script(replace(call, name="kubectl-ko", words=call.words[call.words.index("ko") + 1 :]))
         namespace = options["namespace"].value if "namespace" in options else self._namespace
         if names[:1] == ["exec"] and names[2:3] == ["--"] and names[3:]:
+            if options.keys() - {*_EXEC_OPTIONS}:
+                raise Unknown(f"kubectl {shlex.join(call.words)}: requires the real kubectl")
             source = call.streams.read if "stdin" in options else Input()
             inside = replace(call, words=names[3:], streams=replace(call.streams, read=source))
             namespace_args = ("-n", namespace) * ("namespace" in options)
@@ -211,8 +222,8 @@ class OperatorShell(ShellHooks):
         return code
 
     async def _ssh(self, call: ProgramCall) -> int:
-        host, text = parse_ssh_arguments(call.words)
-        source = Input(b"" if "-n" in call.words[: call.words.index(host)] else await call.streams.read())
+        options, host, text = _parse_ssh_command(call.words)
+        source = Input(b"" if "n" in options else await call.streams.read())
         node = host.rpartition("@")[2]
         self._record_command(call, [NODE_SHELL_NAMESPACE, node, text])
         remote = replace(call, words=["sh", "-c", text or "sh"], streams=replace(call.streams, read=source))
@@ -248,6 +259,18 @@ class OperatorShell(ShellHooks):
 
 def parse_ssh_arguments(words: Sequence[str]) -> tuple[str, str]:
     """Split the arguments of ``ssh`` into ``[USER@]NODE`` and the remote command."""
-    while words[0].startswith("-"):
-        words = words[2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", words[0]) else 1 :]
-    return words[0], " ".join(words[1:]).removeprefix("-- ")
+    _, host, text = _parse_ssh_command(words)
+    return host, text
+
+
+def _parse_ssh_command(words: Sequence[str]) -> tuple[dict[str, str], str, str]:
+    """Return the options, the destination and the remote command. Options may follow the destination."""
+    parse = partial(parse_options, "ssh", known="n o=", ignored=_IGNORED_SSH_OPTIONS, stop_at_operand=True)
+    before, operands = parse(words)
+    if not operands:
+        raise Unknown("ssh without a destination: not supported by the lab")
+    after, command = parse(operands[1:])
+    for options in (before, after):
+        if setting := _UNSUPPORTED_SSH_SETTING.search(options.get("o", "")):
+            raise Unknown(f"ssh -o {setting[1]}: option not supported by the lab")
+    return before | after, operands[0], " ".join(command)

@@ -26,6 +26,7 @@ from harness.addons.lab.operator_shell import (
     run_to_completion,
 )
 from harness.addons.lab.shell.interpreter import Ended, Input, ProgramCall, Shell, ShellProgram, Streams, Unknown
+from harness.addons.lab.shell.options import parse_options
 from harness.addons.lab.stubs import Stub, replace_stubbed_files
 from harness.addons.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
 from harness.addons.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
@@ -76,6 +77,17 @@ def is_piped_to_commands(shell: Shell) -> bool:
     """Return whether the current command is in a pipeline that turns output into further commands."""
     pipes = (bash_grammar.node_source(frame.node) for frame in shell.frames if frame.node.type == "pipeline")
     return any(re.search(r"\| *(?:xargs|while|(?:ba)?sh)\b", pipe) for pipe in pipes)
+
+
+def _unwrap_missing_program(call: ProgramCall) -> list[str]:
+    """Return the command that a wrapper or an alias runs. Return any other command unchanged."""
+    if call.name == "timeout":  # Only the operator's machine and the nodes have this program.
+        ignored = "k|kill-after= s|signal= foreground preserve-status"
+        return parse_options(call.name, call.words, ignored=ignored, stop_at_operand=True)[1][1:]
+    if call.name == "watch":
+        ignored = "n|interval= d|differences=? t|no-title c|color x|exec"
+        return parse_options(call.name, call.words, ignored=ignored, stop_at_operand=True)[1]
+    return strip_wrappers([call.name, *call.words])
 
 
 def _find_exit_site(shell: Shell) -> list[tuple[str, int]]:
@@ -275,8 +287,7 @@ class RunbookInterpreter(OperatorShell):
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
         if self._abort_code:
             raise Ended(self._abort_code)  # Raise again, because the previous exception may have ended only a subshell.
-        words = [call.name, *call.words]
-        words = strip_wrappers(words) if program is None else words
+        words = _unwrap_missing_program(call) if program is None else [call.name, *call.words]
         if self.page and words[:1] == ["kubectl"] and {"get", "logs"} & {*words} and "--" not in words:
             # Drop the watch and follow options, because an operator would press Ctrl-C after reading the output.
             words = [word for word in words if word not in ("-w", "--watch", "-f", "--follow")]

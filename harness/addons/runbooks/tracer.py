@@ -25,7 +25,7 @@ from harness.addons.lab.nodes.backends import prepare
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import CONTAINER_DB_DIRECTORY, DEFAULT_VARIABLES, HOME, NODE_PROGRAMS
 from harness.addons.lab.shell import interpreter
-from harness.addons.lab.shell.coreutils import split_options
+from harness.addons.lab.shell.file_tools import parse_file_arguments
 from harness.addons.lab.shell.filesystem import FileTree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Shell, ShellProgram, Unknown
 from harness.addons.lab.stubs import Stub
@@ -340,7 +340,7 @@ class CommandTracer(RunbookInterpreter):
         Return one command for each machine and each affected path. Commands that cannot affect the cluster are dropped.
         """
         if call.name == "install":  # It copies files like cp, unless -d makes it create directories.
-            options, operands = split_options(call.words, valued="gmot")
+            options, operands = parse_file_arguments(call)
             operands += [options["t"]] if "t" in options else []
             return [] if "d" in options else self._normalize_call(replace(call, name="cp", words=operands))
         words, files = [decode_placeholders(word) for word in (call.name, *call.words)], call.shell.files
@@ -379,6 +379,8 @@ class CommandTracer(RunbookInterpreter):
             for entry, harms in zip(per_path, harmful, strict=True)
             if harms or command_table.installs_database_file(entry)
         ]
+        if relevant and call.name != "unlink":
+            parse_file_arguments(call)  # With an unsupported option, such as --help, the command may not be a step.
         return [[*location, *entry] for location in locations for entry in relevant]
 
     def _split_and_generalize(self, words: list[str]) -> list[list[str]]:

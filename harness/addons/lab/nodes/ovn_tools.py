@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Container
 from contextlib import suppress
 from functools import partial
+from itertools import groupby
 from typing import Any
 
 from fake_kube.cluster import Cluster
@@ -22,7 +23,6 @@ from fake_raft.status import CommandReply
 from harness.addons.lab.nodes._restored_rows import apply_restores, describe_restore
 from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
-from harness.addons.lab.shell.coreutils import split_options
 from harness.addons.lab.shell.filesystem import (
     ControlSocket,
     FileContent,
@@ -34,6 +34,7 @@ from harness.addons.lab.shell.filesystem import (
     to_standalone,
 )
 from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unknown
+from harness.addons.lab.shell.options import parse_options
 from harness.cluster import DATABASES, Database, northd_lock, northd_probe, raft_status
 from harness.cluster.addresses import host_of
 from harness.cluster.backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
@@ -60,6 +61,34 @@ The lab runs no ovn-controller and ignores them.
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
+
+
+_LOG_OPTIONS = "v|verbose=? log-file=? no-syslog"
+_CLIENT_OPTIONS = f"{_LOG_OPTIONS} leader-only p|private-key= c|certificate= C|ca-cert="
+"""Options that make no difference, because the lab's tools write no logs and do not simulate TLS."""
+
+
+def _parse_ctl_arguments(call: ProgramCall, known: str, *, ignored: str) -> tuple[dict[str, str], list[str]]:
+    """Return the options and the only command of ``ovn-nbctl``, ``ovn-sbctl`` or ``ovs-vsctl``.
+
+    These tools separate commands with ``--``, and each command can have its own options.
+    """
+    options: dict[str, str] = {}
+    commands = []
+    for is_separator, words in groupby(call.words, key=lambda word: word == "--"):
+        if is_separator:
+            continue
+        try:
+            own_options, command = parse_options(call.name, [*words], known, ignored=f"t|timeout= no-wait {ignored}")
+        except Unknown as unknown:
+            # Start with the whole command, because its verb shows whether the skipped call would have changed anything.
+            raise Unknown(f"{call.name} {' '.join(call.words)} ({unknown})") from None
+        options |= own_options
+        if command:
+            commands.append(command)
+    if len(commands) != 1:
+        raise Unknown(f"{call.name} {' '.join(call.words)}: the lab supports exactly one command in each call")
+    return options, commands[0]
 
 
 def _find_probe_column(transaction: str) -> str:
@@ -117,7 +146,9 @@ class OvnTools:
     async def _run_ovsdb_server(self, call: ProgramCall) -> int:
         if call.words in (["--version"], ["-V"]):
             return call.write_lines([f"ovsdb-server (Open vSwitch) {self._format_ovs_release()}"])
-        options, paths = split_options(call.words, valued="v")
+        options, paths = parse_options(
+            call.name, call.words, "detach pidfile=? unixctl=", ignored=f"no-chdir {_LOG_OPTIONS}"
+        )
         if not {"detach", "pidfile", "unixctl"} <= options.keys() or len(paths) != 1:
             raise Unknown(
                 "ovsdb-server: the lab supports only --version, or --detach with --pidfile=, --unixctl= and a file"
@@ -146,7 +177,9 @@ class OvnTools:
         The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
         The simulated ovn-northd copies that row to sb.
         """
-        options, args = split_options(call.words, valued="pcC")
+        options, args = parse_options(
+            call.name, call.words, "timeout|t=", ignored=f"no-leader-only force {_CLIENT_OPTIONS}"
+        )
         if args[:1] == ["wait"] and args[3:] == ["removed"]:
             return await self._wait_until_removed(call, args[1], args[2], float(options.get("timeout") or _MAX_WAIT))
         if args[:1] == ["list-dbs"] and len(args) == 2:
@@ -269,14 +302,12 @@ class OvnTools:
     # -- ovn-appctl -----------------------------------------------------------------------------------------------
 
     async def _run_appctl(self, call: ProgramCall) -> int:
-        args, options = sorted(call.words, key=lambda word: not word.startswith("--timeout=")), dict[str, str]()
-        while args and args[0].startswith("-"):
-            option = re.fullmatch(r"(-t|--target|-T|--timeout)=?(.*)", args[0])
-            if option is None or not (option[2] or args[1:]):
-                return call.fail(f"unrecognized option '{args[0]}'")
-            options[{"-t": "--target", "-T": "--timeout"}.get(option[1], option[1])] = option[2] or args[1]
-            del args[: 1 if option[2] else 2]
-        target, timeout = options.get("--target", ""), float(options.get("--timeout", 0))
+        words = sorted(call.words, key=lambda word: not word.startswith("--timeout="))
+        options, args = parse_options(
+            call.name, words, "target|t= timeout|T=", ignored=_LOG_OPTIONS, stop_at_operand=True
+        )
+        # The last value of a repeated option takes precedence.
+        target, timeout = options.get("target", "").split("\n")[-1], float(options.get("timeout", "0").split("\n")[-1])
         other = self._handle_other_target(call, target, args)
         if other is not None:
             return other
@@ -332,12 +363,12 @@ class OvnTools:
         if verb in ("ovsdb-server/list-dbs", "version", "list-commands"):
             commands = "\n".join(sorted(_CONTROL_COMMAND_ARGUMENT_COUNTS))
             return 0, {"version": "ovsdb-server (Open vSwitch) 3", "list-commands": commands}.get(verb, database.schema)
-        if verb == "exit":
+        if args == ["exit"]:
             server.exit()
             return 0, ""
         if verb.startswith("vlog/") or verb in _NO_OP_COMMANDS:
             return 0, ""
-        if _REAL_SERVER_ONLY.fullmatch(verb):
+        if verb == "exit" or _REAL_SERVER_ONLY.fullmatch(verb):
             raise Unknown(f"ovn-appctl {' '.join(args)}: not supported by the lab")
         if verb not in _CONTROL_COMMAND_ARGUMENT_COUNTS:
             return 2, f'"{verb}" is not a valid command (use "list-commands" to see a list of valid commands)'
@@ -371,8 +402,9 @@ class OvnTools:
 
     async def _run_nbctl_or_sbctl(self, call: ProgramCall) -> int:
         database = Database.NB if call.name == "ovn-nbctl" else Database.SB
-        options = dict(word[2:].partition("=")[::2] for word in call.words if word.startswith("--"))
-        args = [word for word in call.words if not word.startswith("--")]
+        options, args = _parse_ctl_arguments(
+            call, "db= no-leader-only bare columns= if-exists", ignored=f"wait= no-shuffle-remotes {_CLIENT_OPTIONS}"
+        )
         where = options.get("db") or f"unix:/var/run/ovn/ovn{database}_db.sock"
         machines, runtime = [self._machine], self._cluster.machines
         if not where.startswith("unix:"):
@@ -427,14 +459,14 @@ class OvnTools:
         if call.words == ["--help"]:
             commands = ("[--election-timer=ms] create-cluster", "cluster-to-standalone", "check-cluster")
             return call.write_lines(["The lab supports these commands:", *commands, *_READ_ONLY_TOOL_COMMANDS])
-        _, args = split_options(call.words)
+        options, args = parse_options(call.name, call.words, "election-timer=", ignored=_LOG_OPTIONS)
         verb, rest = (args or [""])[0], args[1:]
         try:
             if verb == "cluster-to-standalone" and len(rest) == 2:
                 _create_file(call, rest[0], to_standalone(self._load_disk(call, rest[1])))
                 return 0
             if verb == "create-cluster" and len(rest) == 3:
-                return self._create_database(call, *rest)
+                return self._create_database(call, rest, options.get("election-timer"))
             if verb == "query" and rest[1:] == ["[]"]:
                 return _load_to_end_record(call, rest[0])
             if verb == "check-cluster" and rest:
@@ -460,7 +492,8 @@ class OvnTools:
         one_cluster = len({disk.cid for disk in disks}) == 1
         return 0 if one_cluster else call.fail("the files belong to different clusters", 2)
 
-    def _create_database(self, call: ProgramCall, path: str, contents: str, address: str) -> int:
+    def _create_database(self, call: ProgramCall, operands: list[str], timer_option: str | None) -> int:
+        path, contents, address = operands
         content = _read_content(call, contents)
         if as_disk(content) is not None:
             return call.fail(f"ovsdb error: {contents}: cannot apply this operation to clustered database file")
@@ -469,10 +502,9 @@ class OvnTools:
             raise Unknown("ovsdb-tool create-cluster: the lab supports only a standalone database as the source")
         if not re.fullmatch(r"(tcp|ssl):.+:\d+", address):
             return call.fail(f'ovsdb error: {address}: expected "tcp" or "ssl" address')
-        option = split_options(call.words)[0].get("election-timer")
-        if option is not None and not (option.isdecimal() and 100 <= int(option) <= 600_000):
+        if timer_option is not None and not (timer_option.isdecimal() and 100 <= int(timer_option) <= 600_000):
             return call.fail("ovsdb error: election timer must be between 100 and 600000, in msec.")
-        timer = int(option) if option else None
+        timer = int(timer_option) if timer_option else None
         name, data = source.header.name, source.header.data
         sid, cid = self._machine.new_id(f"{path} server"), self._machine.new_id(f"{path} cluster")
         now = self._machine.world.clock.now
@@ -538,7 +570,7 @@ _REAL_SERVER_ONLY = re.compile(
 
 async def vsctl(kube: Cluster, node: str, call: ProgramCall) -> int:
     """Emulate ``ovs-vsctl`` so that users can check and set ovn-controller's sb addresses. No lab runs a vSwitch."""
-    args = [word for word in call.words if not word.startswith("--")]
+    _, args = _parse_ctl_arguments(call, "", ignored=f"if-exists {_LOG_OPTIONS}")
     # During a surge, both pods of a node use the same database, and the newer one has set ovn-remote last.
     pods = [pod for pod in kube.pods.values() if (pod.app, pod.node) == ("ovs", node) and pod.running]
     pod = max(pods, key=lambda pod: pod.serial, default=None)

@@ -346,7 +346,7 @@ class ProcessFiles:
 
     def link(self, source: str, target: str) -> None:
         """Emulate ``ln`` by storing the same content under a second name."""
-        target = self._destination(source, target)
+        target = self.find_destination(source, target)
         if self.is_file(target):
             raise NoFile("File exists")
         self.write(target, self.read(source))
@@ -368,12 +368,12 @@ class ProcessFiles:
 
     def move(self, source: str, target: str) -> None:
         """Move a file or directory like ``mv``. A server that has the file open keeps using it."""
-        (old, before), (new, after) = self.resolve(source), self.resolve(self._destination(source, target))
+        (old, before), (new, after) = self.resolve(source), self.resolve(self.find_destination(source, target))
         if old is not new or not old.rename(before, after):
             self.copy(source, target, moves=True)
             self.remove(source)
 
-    def _destination(self, source: str, target: str) -> str:
+    def find_destination(self, source: str, target: str) -> str:
         """Return the destination path for ``source``, which is inside ``target`` if that is a directory."""
         if not self.is_folder(target):
             return target
@@ -385,7 +385,7 @@ class ProcessFiles:
         Set ``moves`` if the copy is part of a move. A simulated database file is then not cloned, so a server that has
         it open keeps using it.
         """
-        target = self._destination(source, target)
+        target = self.find_destination(source, target)
         if self.is_folder(source):
             names = self.names(source)
             self.make_folder(target)

@@ -19,6 +19,12 @@ from harness.cluster.spec import ClusterSpec
         ("install -d -m 750 e; install -D d/a e/f/g; ls e/f", "g"),
         (r"find d -type f -exec mv {} {}.old \; ; ls d", "a.old b.old"),
         ("find d -type f -exec echo all {} +", "all d/a d/b"),
+        ("mkdir -m 700 e; ls -d e 700 2>/dev/null", "e"),
+        ("echo x | gzip >e.gz; gunzip -c e.gz; gunzip -k e.gz; ls e*", "x e e.gz"),
+        ("seq 40 | base64 -w 0 | wc -l", "0"),
+        ("A=1; export A; env -u A sh -c 'echo ${A-unset}'", "unset"),
+        ("bash -o errexit -c 'false; echo continued'; echo $?", "1"),
+        ("date -Iseconds | cut -c 11,20-", "T+00:00"),
     ],
 )
 def test_file_tool_behaves_like_coreutils(tmp_path: Path, command: str, expected: str) -> None:

@@ -4,6 +4,7 @@ Simulated time runs at ``SPEED`` times wall-clock time. In a sandbox, ``SPEED`` 
 ends.
 """
 
+import getopt
 import os
 import re
 import socket
@@ -11,6 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
+from typing import NoReturn
 
 SPEED = float(os.environ.get("OVNSWAP_LAB_SPEED", "0"))
 UNITS = {"": 1, "ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
@@ -24,6 +26,11 @@ _BOOT_ID, _BOOT_ID_COPY = "/proc/sys/kernel/random/boot_id", "/run/boot_id"
 _REBOOT_REQUIRED = ("/run/reboot-required", "/var/run/reboot-required")
 _UNREACHABLE = 255
 """The exit code with which ssh reports a failed connection."""
+_SSH_OPTIONS = "46AaCKknqTtvXxYyB:b:c:E:e:F:I:i:J:l:m:O:o:p:S:"
+_UNSUPPORTED_SSH_SETTING = re.compile(
+    r"(?i)\s*(ForkAfterAuthentication|HostName|LocalCommand|RemoteCommand|SessionType|StdinNull)\b"
+)
+"""A copy of the interpreter's rule in ``operator_shell.py``, which this module cannot import."""
 
 
 def alarm(word: str, seconds: float, lines: Iterable[object] = ()) -> socket.socket:
@@ -51,6 +58,8 @@ def read(text: str) -> float:
 
 
 def sleep() -> None:
+    if any(word.startswith("-") and word != "--" for word in sys.argv[1:]):
+        _decline("sleep", "it accepts no options", 1)
     wait(sum(map(read, sys.argv[1:])), "pause", os.environ.get("OVNSWAP_LINES", "").split())
 
 
@@ -123,16 +132,38 @@ def limited_kubectl() -> None:
     sys.exit(running.wait())
 
 
+def _decline(program: str, reason: str, code: int) -> NoReturn:
+    """Report that the lab does not support the arguments of the running ``program``, and exit with ``code``."""
+    if not SPEED:
+        tell(os.environ.get("OVNSWAP_LINES", "").split(), program, *sys.argv[1:], how="unsupported")
+    sys.stderr.write(f"{program}: not supported by the lab ({reason})\n")
+    sys.exit(code)
+
+
+def parse_ssh_arguments(words: list[str]) -> tuple[set[str], list[str]]:
+    """Return the options of ssh, and the destination followed by the command. Options may follow the destination.
+
+    Raise :class:`getopt.GetoptError` for an unsupported option.
+    """
+    before, operands = getopt.getopt(words, _SSH_OPTIONS)
+    after, command = getopt.getopt(operands[1:], _SSH_OPTIONS)
+    for option, value in before + after:
+        if option == "-o" and _UNSUPPORTED_SSH_SETTING.match(value):
+            raise getopt.GetoptError(f"option -o {value} not recognized")
+    return {option for option, _ in before + after}, operands[:1] + command
+
+
 def ssh() -> None:
-    """Run a command on a lab node. All ssh options except ``-n`` are parsed but ignored."""
-    args = sys.argv[1:]
-    note("ssh", *args)
-    if "-n" in args[:-2]:
+    """Run a command on a lab node. Options that only affect the connection are ignored."""
+    note("ssh", *sys.argv[1:])
+    try:
+        letters, args = parse_ssh_arguments(sys.argv[1:])
+    except getopt.GetoptError as error:
+        _decline("ssh", error.msg, _UNREACHABLE)
+    if "-O" in letters:  # Ansible queries its shared connection after a reboot, but the lab has none.
+        sys.exit(_UNREACHABLE)
+    if "-n" in letters:
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-    while args and args[0].startswith("-"):
-        if args[0] == "-O":  # Ansible queries its shared connection after a reboot, but the lab has none.
-            sys.exit(_UNREACHABLE)
-        del args[: 2 if re.fullmatch("-[BbcDEeFIiJLlmOopQRSWw]", args[0]) else 1]
     if not args:
         sys.exit("usage: ssh [USER@]NODE COMMAND")
     args += [] if args[1:] or SPEED else ["sh"]  # Without a command, read a script from standard input.

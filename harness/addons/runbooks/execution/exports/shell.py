@@ -13,8 +13,8 @@ from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import ScriptClock
 from harness.addons.lab.kubectl import format_objects
 from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
-from harness.addons.lab.shell.coreutils import true
 from harness.addons.lab.shell.interpreter import WORK_BUDGET, Input, ProgramCall, ShellProgram, Streams, Unknown
+from harness.addons.lab.shell.shell_builtins import true
 from harness.addons.runbooks.execution.exports import changes
 from harness.cluster import run_record
 from harness.errors import Inconclusive, StepFailed
