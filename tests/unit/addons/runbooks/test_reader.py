@@ -297,6 +297,15 @@ def test_potentially_harmful_command_is_never_ignored(line: str) -> None:
 
 
 @pytest.mark.parametrize(
+    ("command", "is_step"), [("sudo -n rm -rfv", True), ("rm -rf --help", False), ("sudo -l rm -rf", False)]
+)
+def test_file_removal_is_step_only_if_its_options_are_supported(command: str, is_step: bool) -> None:
+    text = f"#!/bin/sh\nkubectl label node $NODE kube-ovn/role-\nssh $NODE {command} /etc/origin/ovn\n"
+    parsed = read_single(text, healthy(3).view())
+    assert [entry.line for entry in parsed.unclear] == ([] if is_step else [3])
+
+
+@pytest.mark.parametrize(
     ("name", "line"),
     [
         ("a.sh", "rm -rf /etc/origin/ovn"),
