@@ -33,7 +33,7 @@ class _Option(NamedTuple):
 @cache
 def _read_declarations(known: str, ignored: str) -> Mapping[str, _Option]:
     """Return the declared options by their spelling on the command line, such as ``-f`` and ``--force``."""
-    table = {}
+    table: dict[str, _Option] = {}
     for declarations, is_ignored in ((known, False), (ignored, True)):
         for declaration in declarations.split():
             spellings, equals, optional = declaration.partition("=")
