@@ -47,7 +47,8 @@ def run_once(case: Case) -> RunSummary:
     try:
         return replay_case(case)
     except UnsupportedExport as error:
-        return replay_case(remove_export(case, case.export.name, f"{error.seen}: {error.why}"))
+        summary = replay_case(remove_export(case, case.export.name, f"{error.seen}: {error.why}"))
+        return replace(summary, skipped_command=f"{case.export.name}: {error.why}")
 
 
 def check_export(case: Case) -> Case:

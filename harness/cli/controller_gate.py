@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from harness.addons.controllers import campaign
 from harness.addons.controllers.single_run import Controller
 from harness.addons.gate.program_result import ControllerReport
 from harness.cli.output import make_directory, print_message, write_atomically
+from harness.report.uncopied_problems import format_uncopied, serialize_uncopied
 
 
 def run_controller_gate(
@@ -19,4 +21,5 @@ def run_controller_gate(
         make_directory(settings.log_directory)
     for path, output in result.logs.items():
         write_atomically(path, output)
-    return result
+    lines = (*result.lines, *format_uncopied(settings.spec))
+    return replace(result, lines=lines, data={**result.data, **serialize_uncopied(settings.spec)})

@@ -126,6 +126,8 @@ class ClusterSpec:
     deferred_lists: tuple[tuple[str, tuple[str, ...]], ...] = field(default=(), repr=False)
     leaders: tuple[str, ...] = field(default=(), repr=False)
     has_tls: bool | None = field(default=None, repr=False)
+    uncopied_problems: tuple[tuple[str, str], ...] = field(default=(), repr=False, compare=False)
+    """The ID and description of each problem of the copied cluster that this lab lacks. Only reports use them."""
 
     def with_default_versions(self, versions: Versions) -> ClusterSpec:
         """Return this specification with ``versions``, unless it was created with versions of its own."""

@@ -161,6 +161,13 @@ class RunSummary:
     """Whether writes had not resumed by themselves at ``repaired_at``, so ``stalls`` is only a lower bound."""
     stalls_until_rerun: bool = False
     """Whether the longest stall ended only after the operator had rerun the command and changed the cluster."""
+    skipped_command: str = ""
+    """The location and text of the first command that the lab skipped although the result may depend on it, or ""."""
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """Whether the run did not fail, but proves nothing because the lab skipped a command."""
+        return bool(self.skipped_command) and self.verdict in (Verdict.DONE, Verdict.REFUSED)
 
     @property
     def stall_without_backoff(self) -> float:

@@ -37,6 +37,7 @@ from harness.report.rehearsal_text import (
     short_verdict_line,
     subject,
 )
+from harness.report.uncopied_problems import UNCOPIED_LABEL, describe_uncopied
 from harness.report.wording import format_violation
 from harness.util.quoting import clean
 from harness.util.text_files import display_name
@@ -122,6 +123,8 @@ def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -
     problems = [f"{node} is down" for node in spec.down] + [f"{fault} on {node}" for fault, node in spec.begin]
     if problems:
         yield "problems before the change", clean(", ".join(problems))
+    if uncopied := describe_uncopied(spec):
+        yield UNCOPIED_LABEL, "; ".join(uncopied)
 
 
 def _release_facts(rehearsal: Rehearsal, origin: LabOrigin) -> Iterator[tuple[str, str]]:

@@ -57,7 +57,8 @@ from harness.report.rehearsal_parts.stalls import (
 )
 from harness.report.switch_text import format_switch_facts, serialize_restarts
 from harness.report.tested_releases import format_releases, list_release_remarks, serialize_releases
-from harness.report.wording import format_count
+from harness.report.uncopied_problems import format_uncopied, list_uncopied_remarks, serialize_uncopied
+from harness.report.wording import INCONCLUSIVE_OUTCOME, format_count
 from harness.util import compiled
 from harness.util.quoting import clean
 from harness.util.tagged_text import has_tag, keep_tags
@@ -236,6 +237,7 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
         lines += ["coverage: every fault type was tried at every step that changes the cluster"]
     lines += format_releases([rehearsal.case.spec.versions])
     lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
+    lines += format_uncopied(rehearsal.case.spec)
     lines += [f"{warning.label}: {warning.text}" for warning in list_stall_warnings(rehearsal)]
     lines += [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
@@ -295,7 +297,8 @@ def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
     """Return the lines below the verdict: the releases, and a failure's cause or the coverage, limits and warnings."""
     versions = [rehearsal.case.spec.versions]
     if (failure := find_worst_failure(rehearsal)) is not None:
-        return [f"cause: {describe_cause(failure.shortest_run)}", *format_releases(versions)]
+        cause = f"cause: {describe_cause(failure.shortest_run)}"
+        return [cause, *format_releases(versions), *format_uncopied(rehearsal.case.spec)]
     if not rehearsal.tally.runs:
         return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
     coverage = Remark("coverage", "every fault type was tried at every step that changes the cluster")
@@ -314,6 +317,7 @@ def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
 
 def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
     tally, exposure = rehearsal.tally, rehearsal.exposure
+    yield from list_uncopied_remarks(rehearsal.case.spec)
     yield from list_disruptions(rehearsal.fault_free_stall, tally.skipped_handovers)
     if exposure is not None and exposure.steps:
         yield summarize_exposure(exposure)
@@ -581,6 +585,8 @@ def event_log_lines(summary: RunSummary) -> Iterator[str]:
     outcome = VERDICT_NAMES[summary.verdict] + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
     if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
         outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
+    if summary.is_inconclusive:
+        outcome = f"{INCONCLUSIVE_OUTCOME}: the lab cannot run {clean(summary.skipped_command)}"
     yield f"{'':9}  outcome: {outcome}"
 
 
@@ -594,6 +600,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "planDigest": rehearsal.digest,
         "where": rehearsal.where,
         **serialize_releases(rehearsal.case.spec.versions),
+        **serialize_uncopied(rehearsal.case.spec),
         "seed": rehearsal.case.seed,
         "runs": tally.runs,
         "exemptRuns": tally.exempt_runs,
@@ -646,7 +653,8 @@ def _failure_data(failure: FailureGroup, options: ReplayArguments) -> dict[str, 
 
 def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any]:
     return {
-        "ends": summary.verdict.value,
+        "ends": INCONCLUSIVE_OUTCOME if summary.is_inconclusive else summary.verdict.value,
+        "skippedCommand": summary.skipped_command or None,
         "reasons": list(summary.reasons),
         "runs": list(summary.ends),
         "longestStallSeconds": dict(zip(("nb", "sb"), summary.stalls, strict=True)),

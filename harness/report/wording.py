@@ -13,6 +13,9 @@ from harness.procedures.plan import compute_safe_points as compute_safe_points  
 from harness.procedures.steps import Step
 from harness.util.quoting import clean
 
+INCONCLUSIVE_OUTCOME = "inconclusive"
+"""The outcome that replaces the verdict of a run that did not fail, but in which the lab skipped a command."""
+
 NO_QUORUM = "NO QUORUM"
 _COMMAND_THEN_ADVICE = re.compile(r"(kubectl [^;'\"]*); (.+)")
 """Matches a kubectl command that is followed by further advice, so that the two can be printed on separate lines."""

@@ -30,6 +30,12 @@ from harness.addons.gate.not_simulated import can_lint_in_sandbox, drop_harmless
 from harness.addons.gate.predictions import PREDICTING_RULES, downgrade_predictions
 from harness.addons.gate.program_result import VERDICTS
 from harness.addons.gate.recovery_rules import lint_recovery_commands
+from harness.addons.gate.skipped_commands import (
+    OnlySkippedChanges,
+    advise_on_skipped_commands,
+    format_skipped_commands,
+    has_only_skipped_changes,
+)
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
@@ -82,6 +88,7 @@ from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure
 from harness.report.rehearsal_parts.stalls import format_run_stalls
 from harness.report.rehearsal_text import event_log_lines, summary_data
 from harness.report.switch_text import format_run_restarts, format_switch_facts, serialize_restarts
+from harness.report.uncopied_problems import format_uncopied, serialize_uncopied
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
@@ -223,6 +230,7 @@ class ScriptResults:
     branches: tuple[LintFinding, ...] = ()
     stubs: tuple[Stub, ...] = ()
     bash_check: BashCheck | None = None
+    spec: ClusterSpec = field(default_factory=ClusterSpec)
 
     @property
     def all_runs(self) -> list[ScriptRun]:
@@ -243,8 +251,7 @@ class ScriptResults:
     @property
     def unsupported_commands(self) -> list[UnsupportedCommand]:
         """The commands that the lab could not execute and that affect the verdict."""
-        commands = dict.fromkeys(command for result in self.all_runs for command in result.refused)
-        return [command for command in commands if command.changes or command.decides]
+        return [*dict.fromkeys(command for result in self.all_runs for command in result.skipped_commands)]
 
     @property
     def failed_runs(self) -> list[tuple[PlannedFault, ScriptRun]]:
@@ -286,15 +293,16 @@ def lint_by_running(
     case, baseline = _run_for_lint(replace(script, way=way), case, book)
     if book is None and not baseline.changes and (idle := lint_idle_program(subject, case.spec, baseline)):
         return idle
-    require_changes(script.path, baseline)
+    if not has_only_skipped_changes(baseline):
+        require_changes(script.path, baseline)
     require_lab_dependencies(subject, baseline)
-    if book and baseline.code and not baseline.made and not baseline.has_harmed_cluster:
+    if book and baseline.code and not (baseline.made or baseline.has_harmed_cluster or baseline.skipped_commands):
         raise BadInput(
             f"{subject.file}:{baseline.line}: the file stops before its first change",
             why="it may expect a broken cluster, but the lab's cluster is healthy",
         )
     results = [] if book else [*lint_script_run(subject, case.spec, baseline, script.make_rerun_callback(case))]
-    for command in (command for command in baseline.refused if command.changes or command.decides):
+    for command in baseline.skipped_commands:
         fix = suggest_stubs(baseline.missing_programs) or "test this command on a disposable cluster"
         results.append(build_line_finding(NOT_TRIED, command.file or subject.file, command.line, command.what, fix))
     if (failures := baseline.failures or (baseline.stall or ())[1:]) and not any(
@@ -385,6 +393,8 @@ def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
 
 def require_changes(path: Path, calm: ScriptRun) -> None:
     """Raise :class:`BadInput` if the fault-free run ``calm`` changed nothing, because there is then nothing to test."""
+    if has_only_skipped_changes(calm) and not calm.failures:
+        raise OnlySkippedChanges(path, calm)
     if not calm.changes and (calm.code or not calm.failures):
         ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
         is_playbook = "PLAY RECAP" in calm.output  # The lab prints the failed task or unmatched group last.
@@ -471,12 +481,14 @@ def rehearse_script(
     with stop_on_signals() as stop:
         script, baseline, bash_check = script.run_checked(case, stop)
         started_at += bash_check.seconds if bash_check else 0.0  # The check does not use up the budget.
-        if not stop():
+        is_untestable = has_only_skipped_changes(baseline)
+        if not (stop() or is_untestable):
             require_changes(script.path, baseline)
         notify(f"fault-free run: {summarize_run(baseline)}")
         at_lowest = find_lowest_tolerance_faults(baseline, FAULTS)
         all_faults = enumerate_script_faults(case.spec, len(baseline.changes), case.seed, at_lowest)
-        chosen = [] if baseline.verdict[1] else all_faults[: runs if runs is not None or budget else DEFAULT_FAULT_RUNS]
+        limit = runs if runs is not None or budget else DEFAULT_FAULT_RUNS
+        chosen = [] if baseline.verdict[1] or is_untestable else all_faults[:limit]
         cases = (replace(case, hits=(hit,)) for hit in chosen)
         outcomes = [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, started_at + (budget or inf))]
         fault_runs = tuple(
@@ -486,7 +498,7 @@ def rehearse_script(
         results = ScriptResults(
             baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost, stubs=script.stubs
         )
-        results = replace(results, bash_check=bash_check)
+        results = replace(results, bash_check=bash_check, spec=case.spec)
         if results.exit_code is not ExitCode.OK:
             return results
         data = script.data or read_bytes(script.path)
@@ -502,23 +514,31 @@ def summarize_run(ran: ScriptRun) -> str:
     changes = (
         f"{count_noun(len(ran.changes), 'change')}, exit code {ran.code}" if ran.code is not None else "did not finish"
     )
-    return f"{changes}: {clean(ran.failures[0]) if ran.failures else 'the cluster is healthy'}"
+    if ran.failures:
+        return f"{changes}: {clean(ran.failures[0])}"
+    if skipped := ran.describe_skipped_command():
+        return f"{changes}: inconclusive, because the lab cannot run {clean(skipped)}"
+    return f"{changes}: the cluster is healthy"
 
 
 def run_script_once(script: Script, case: Case, words: ReplayArguments, form: str) -> tuple[str, ExitCode]:
     """Run ``case`` once, and return the formatted event log and the exit code."""
     result = script.run(case, never)
     summary = add_impact_events(summarize_script_run(case, result), result.judged.history, result.pod_stops)
-    code = ExitCode.FAILED if summary.reasons else ExitCode.OK
+    summary = replace(summary, skipped_command=result.describe_skipped_command(str(script.path)))
+    code = ExitCode.INCONCLUSIVE if summary.is_inconclusive else ExitCode.OK
+    if summary.reasons:
+        code = ExitCode.FAILED
     if form == "json":
         summary = replace(summary, explanation=explain_script_failure(result))
-        return dump(summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}), code
+        data = summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}
+        return dump(data | _serialize_skipped([result]) | serialize_uncopied(case.spec)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += _format_known_issue(result)
     report += [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
     if script.stubs:
         report.append(describe_stubs(script.stubs))
-    report += _format_stub_advice(result)
+    report += [*format_skipped_commands(str(script.path), result.skipped_commands), *_format_advice([result])]
     report += [f"method:  {clean(format_execution_method(result.way))}", "output:", *_output_tail(result)]
     return "\n".join(report), code
 
@@ -532,13 +552,14 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     report = [f"{VERDICTS[tried.exit_code]}: {clean(name)}: {progress}, {rate:.0f} runs per minute"]
     if tried.stubs:
         report[0] += f"; {describe_stubs(tried.stubs)}"
-    report += _format_stub_advice(baseline)
+    report += [*_format_advice(tried.all_runs), *format_uncopied(tried.spec)]
     report += [
         f"method:  {clean(format_execution_method(tried.execution_method))}",
         *([f"bash:    {describe_bash_check(tried.bash_check)}"] if tried.bash_check else []),
         f"result:  without faults: {summarize_run(baseline)}",
     ]
     report += [f"BROKEN:  {clean(fault)}" for fault in baseline.verdict[1]]
+    report += format_skipped_commands(name, tried.unsupported_commands)
     if baseline.verdict[1]:
         report += [
             *_format_known_issue(baseline),
@@ -547,16 +568,12 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
             *_output_tail(baseline),
         ]
         return report
-    if baseline.stopped:
+    if baseline.stopped or has_only_skipped_changes(baseline):
         return report
     report.append(f"faults:  {len(tried.hurt)} of {tried.total} tested, {len(failed)} failed")
     facts = exposure_facts(measure_script_exposure(baseline), _measure_failure_cost(tried))
     switches = format_switch_facts(baseline.judged.switch_restarts, _find_skipped_handovers(tried))
     report += [f"{label + ':':<8} {text}" for label, text in (*facts, *switches)]
-    report += [
-        f"SKIPPED: line {command.line or '?'}: not supported by the lab: {clean(command.what)}"
-        for command in tried.unsupported_commands
-    ]
     for finding in tried.branches:
         label, note = ("SKIPPED:", "did not run: ") if finding.rule == NOT_REACHED else ("BROKEN: ", "")
         report.append(f"{label} {clean(finding.file)}:{finding.line}: {note}{clean(finding.seen)}")
@@ -577,9 +594,13 @@ def _format_known_issue(result: ScriptRun) -> list[str]:
     return [f"known:   {issue}"] if (issue := result.known_issue) else []
 
 
-def _format_stub_advice(result: ScriptRun) -> list[str]:
-    advice = suggest_stubs(result.missing_programs)
-    return [f"next:    {advice}"] if advice and result.refused else []
+def _format_advice(runs: Sequence[ScriptRun]) -> list[str]:
+    return [f"next:    {advice}"] if (advice := advise_on_skipped_commands(runs)) else []
+
+
+def _serialize_skipped(runs: Sequence[ScriptRun]) -> dict[str, object]:
+    commands = dict.fromkeys(command for run in runs for command in run.skipped_commands)
+    return {"refused": [*map(asdict, commands)], "next": advise_on_skipped_commands(runs) or None}
 
 
 def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
@@ -627,7 +648,8 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "runsWithSkippedHandovers": _find_skipped_handovers(tried).runs,
         "lost": [str(hit) for hit in tried.lost],
         "branches": [asdict(finding) for finding in tried.branches],
-        "refused": [asdict(command) for command in tried.unsupported_commands],
+        **_serialize_skipped(tried.all_runs),
+        **serialize_uncopied(tried.spec),
         "broken": [
             {
                 "fault": str(hit),

@@ -177,8 +177,14 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     idle = script_campaign.lint_idle_program(subject, case.spec, baseline, settings.should_stop, way=script.way)
     if idle is None:
         return None
-    no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+    no_runs = report_untested_program(subject, settings, baseline, started_at)
     return replace(no_runs, findings=tuple(idle[1]), way=idle[0].way, bash_check=bash_check, is_idle=True)
+
+
+def report_untested_program(subject: Subject, settings: GateSettings, run: ScriptRun, started_at: float) -> GateResult:
+    """Return the result for a program whose fault-free ``run`` made no change at which to inject a fault."""
+    no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+    return replace(no_runs, refused=run.refused, stub_advice=suggest_stubs(run.missing_programs), way=run.way)
 
 
 def gate_runbook(

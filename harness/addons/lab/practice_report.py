@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.practice import PracticeResult
+from harness.addons.lab.sandbox.unsupported import assess_unsupported
 from harness.cluster import DATABASES
 from harness.cluster.recording import RecordedAttempt, RecordedStep
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.svg import format_time
 from harness.report.run_outcome import client_lines, end_lines, summary_table
 from harness.report.switch_text import format_run_restarts
-from harness.report.wording import format_margin
+from harness.report.wording import INCONCLUSIVE_OUTCOME, format_margin
 from harness.util.quoting import clean
 
 STALL_THRESHOLD = 10.0
@@ -65,6 +66,15 @@ def client_changes(requests: Sequence[RecordedRequest]) -> list[TimedCommand]:
     ]
 
 
+def with_skipped_changes(result: PracticeResult, unsupported: Iterable[str]) -> PracticeResult:
+    """Return ``result`` as inconclusive if it did not fail, but an ``unsupported`` request may have been a change."""
+    requests = (RecordedRequest(0.0, description, "") for description in unsupported)
+    has_skipped_change = any(assess_unsupported(request, (), shell=False).changes for request in requests)
+    if not has_skipped_change or result.recording.verdict != "done":
+        return result
+    return replace(result, recording=replace(result.recording, verdict=INCONCLUSIVE_OUTCOME))
+
+
 def summary_lines(
     result: PracticeResult, commands: Sequence[TimedCommand], requests: Sequence[TimedCommand] = ()
 ) -> list[str]:
@@ -92,8 +102,15 @@ def summary_lines(
     return output + end_lines(result.end)
 
 
-def build_report(result: PracticeResult, commands: Sequence[TimedCommand], lab_description: str, command: str) -> Page:
-    """Build the HTML report. ``command`` is the command that started the lab."""
+def build_report(
+    result: PracticeResult,
+    commands: Sequence[TimedCommand],
+    lab_description: str,
+    command: str,
+    *,
+    limits: Sequence[tuple[str, str]] = (),
+) -> Page:
+    """Build the HTML report. ``command`` started the lab. ``limits`` has labeled facts about what the lab left out."""
     changes = [entry for entry in commands if not entry.is_read_only]
     ends = [*(entry.at for entry in changes[1:]), result.recording.ended]
     steps = tuple(
@@ -106,12 +123,13 @@ def build_report(result: PracticeResult, commands: Sequence[TimedCommand], lab_d
         (format_time(entry.at), abbreviate(entry.text) if entry.is_read_only else clean(entry.text))
         for entry in commands
     )
+    heading = (recording.verdict, "open") if recording.verdict == INCONCLUSIVE_OUTCOME else None
     return Page(
         title="Lab practice session",
         verdict=recording.verdict,
         summary=first.partition(": ")[2],
-        facts=(("where", lab_description),),
+        facts=(("where", lab_description), *limits),
         replay=(command,),
         tables=(summary_table(rest), Table("Commands", ("at", "command"), rows)),
-        runs=(ReportRun("practice", (DisplayedRecording(recording, lab_description),)),),
+        runs=(ReportRun("practice", (DisplayedRecording(recording, lab_description, heading=heading),)),),
     )

@@ -5,16 +5,17 @@ versions, namespace, label and directory. Database files also provide the terms,
 configurations.
 
 The lab starts healthy, except for conditions that :mod:`harness.rehearsal.faults.initial` can reproduce: members that
-are powered off, were kicked, or had to re-create their databases.
+are powered off, were kicked, or had to re-create their databases. The specification lists the other problems,
+so that reports can name them.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 from typing import Protocol
@@ -24,7 +25,8 @@ from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.addons.pasted.truncation import trim_truncated
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Versions, health
+from harness.addons.pasted.uncopied import find_uncopied_problems
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.problem_tags import ProblemKind
@@ -96,11 +98,13 @@ class ParsedCluster:
         view: The cluster view, or None if there are only listings. The members then come from database files.
         node_addresses: The (name, address) of each node, starting with the nodes that run pods.
         assumptions: The assumptions that were made.
+        files: The inspected database directories, by node.
     """
 
     view: ClusterView | None
     node_addresses: tuple[tuple[str, str], ...]
     assumptions: tuple[str, ...] = ()
+    files: Mapping[str, NodeFiles] = field(default_factory=dict)
 
     def has_fact(self, fact: Fact) -> bool:
         return self.view is not None and self.view.knows(fact)
@@ -191,7 +195,9 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
         version_compatibility=CHART_V2_VERSION_COMPATIBILITY,
         begin=tuple((fault, node.name) for fault, node in initial_faults),
     )
-    spec = with_installation(spec, view) if view is not None else spec
+    if view is not None:
+        spec = with_installation(spec, view)
+        spec = replace(spec, uncopied_problems=find_uncopied_problems(view, cluster.files, spec))
     return LabFromFiles(
         spec, tuple(assumptions), collected_at, _database_sizes(databases, view), _find_leaders(view, spec)
     )
@@ -255,7 +261,8 @@ def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) 
         texts = [*texts, Text("the statuses", "\n".join(lines))]
     known = read_cluster(texts, namespace=options.namespace)
     assumptions = tuple(assumption for assumption in known.assumptions if has_tag(assumption, ProblemKind.NOT_QUERIED))
-    return ParsedCluster(known.view, tuple((node.name, node.address) for node in known.view.nodes), assumptions)
+    addresses = tuple((node.name, node.address) for node in known.view.nodes)
+    return ParsedCluster(known.view, addresses, assumptions, known.files or {})
 
 
 # Deriving the lab's settings.

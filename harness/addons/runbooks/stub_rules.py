@@ -95,4 +95,5 @@ def suggest_stubs(programs: Iterable[str]) -> str:
     if not options:
         return ""
     subject = "this program does" if len(options) == 1 else "these programs do"
-    return f"if {subject} not change the cluster, add {' '.join(options)} (NAME=OUTPUT sets the output)"
+    effect = "a stub hides any such change; NAME=OUTPUT sets the output"
+    return f"if {subject} not change the cluster, add {' '.join(options)} ({effect})"

@@ -27,6 +27,7 @@ from harness.cli.output import can_redraw, check_writable, print_message, progre
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
 from harness.util import extras
+from harness.util.quoting import clean
 from harness.util.signals import block_signals, handle_signals
 
 COMMAND = "harness.lab.command"
@@ -108,7 +109,12 @@ class _LabGroup(SectionGroup):
     metavar="FILE.html",
     help="Write an HTML report with your commands and a timeline of the cluster's state.",
 )
-@click.option("--exit-code", "judged", is_flag=True, help="Exit with code 1 if the cluster is unhealthy at the end.")
+@click.option(
+    "--exit-code",
+    "judged",
+    is_flag=True,
+    help="Exit with code 1 if the cluster is unhealthy at the end, or 7 if the lab skipped a change.",
+)
 @click.pass_context
 def lab(
     context: click.Context, /, speed: float, game_day: int | None, report: Path | None, judged: bool, **_: object
@@ -167,10 +173,10 @@ def lab(
     if game_day is not None:
         description = f"{description.removesuffix(NO_SEED_DESCRIPTION)}game day (a random fault will be injected)"
     with new_cluster.open_lab(source, spec) as cluster:
-        code, is_healthy = _run_practice_session(
+        code, cluster_code = _run_practice_session(
             cluster, description, command, speed, game_day, report, shlex.join(replay_command)
         )
-    context.exit(code or (ExitCode.FAILED if judged and not is_healthy else ExitCode.OK))
+    context.exit(code or (cluster_code if judged else ExitCode.OK))
 
 
 @lab.command()
@@ -285,16 +291,18 @@ def _run_practice_session(
     game_day: int | None,
     report: Path | None,
     replay_command: str,
-) -> tuple[int, bool]:
+) -> tuple[int, ExitCode]:
     """Run a shell or command in the lab, then report the outcome.
 
-    Return the command's exit code and whether the cluster is healthy at the end.
+    Return the command's exit code and the one that --exit-code selects for the cluster's final state.
     """
     with block_signals():
         from harness.addons.lab import practice, practice_report, workspace
         from harness.addons.lab.protocols import LabCluster
         from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
         from harness.report.page import render
+        from harness.report.uncopied_problems import UNCOPIED_LABEL, describe_uncopied
+        from harness.report.wording import INCONCLUSIVE_OUTCOME
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     practice.prepare(lab)
     with closing(ApiServer(lab, speed)) as server, workspace.state_directory(server) as folder:
@@ -321,7 +329,7 @@ def _run_practice_session(
         ]
         changes = server.call_between_requests(lambda: bool(server.requests or lab.fired()))
         server.close()
-        result = session.end()
+        result = practice_report.with_skipped_changes(session.end(), server.unsupported_requests)
         if server.unsupported_requests:
             print_message("note: the lab could not run the following:")
         for request in server.unsupported_requests:
@@ -339,11 +347,15 @@ def _run_practice_session(
         )
         print_message(f"game day: {session.game_day_fault} {fault_status}; to replay: {replay_command}")
     if report is not None:
+        limits = [("skipped by the lab", clean(request)) for request in server.unsupported_requests]
+        limits += [(UNCOPIED_LABEL, problem) for problem in describe_uncopied(lab.spec)]
+        page = practice_report.build_report(result, command_lines, description, replay_command, limits=limits)
         try:
-            write(render(practice_report.build_report(result, command_lines, description, replay_command)), report)
+            write(render(page), report)
         except BadInput as error:
             print_message(f"note: {error.seen}")
-    return code, result.recording.verdict == "done"
+    exit_codes = {"done": ExitCode.OK, INCONCLUSIVE_OUTCOME: ExitCode.INCONCLUSIVE}
+    return code, exit_codes.get(result.recording.verdict, ExitCode.FAILED)
 
 
 def _shell_command(folder: Path, environment: Mapping[str, str]) -> list[str]:

@@ -78,6 +78,7 @@ from harness.report.rehearsal_parts.stalls import format_run_stalls
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
 from harness.report.switch_text import format_run_restarts
 from harness.report.tested_releases import format_releases, serialize_releases
+from harness.report.uncopied_problems import serialize_uncopied
 from harness.util.signals import block_signals
 from harness.util.tagged_text import has_tag
 
@@ -303,16 +304,14 @@ def _rehearse(
     _validate_options(
         options, source.backend, "runbook" if runbook is not None else change.verb if change is not None else ""
     )
-    if context.params["keep_cluster"] and source.backend != "kind":
-        raise BadInput("--keep-cluster requires --backend kind", todo="remove the option")
-    if source.backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
-        with block_signals():
-            executors.import_backend(source.backend)
+    _load_backend(source.backend, keeps_cluster=context.params["keep_cluster"])
     lab = build_lab_from_source(context, source)
     spec, is_inferred = adapt_lab_to_request(change, lab.spec), None
+    skipped_commands: list[str] = []
     if runbook is not None:
         from harness.cli.inputs.runbooks import select_procedure_and_lab
 
+        runbook = replace(runbook, on_skipped_command=skipped_commands.append)
         change, spec, is_inferred = select_procedure_and_lab(
             context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
         )
@@ -354,9 +353,8 @@ def _rehearse(
             rehearsal_output.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
         _report_releases(spec.versions)
-        _run_once(
-            context, replace(case, hits=planned_faults), source.backend, replay_arguments, options.form, options.path
-        )
+        case = replace(case, hits=planned_faults)
+        _run_once(context, case, source.backend, replay_arguments, options, skipped_command="; ".join(skipped_commands))
         return
     request = RehearsalRequest(
         case=case,
@@ -383,6 +381,14 @@ def _rehearse(
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
         raise
+
+
+def _load_backend(backend: str, *, keeps_cluster: bool) -> None:
+    if keeps_cluster and backend != "kind":
+        raise BadInput("--keep-cluster requires --backend kind", todo="remove the option")
+    if backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
+        with block_signals():
+            executors.import_backend(backend)
 
 
 def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin) -> ExitCode:
@@ -592,9 +598,11 @@ def _run_once(
     case: Case,
     backend: str,
     replay_arguments: ReplayArguments,
-    output_format: str,
-    path: Path | None,
+    options: RehearseOptions,
+    *,
+    skipped_command: str,
 ) -> None:
+    """Run ``case`` and print its event log. ``skipped_command`` is the runbook's line before which the run stops."""
     from harness.rehearsal.rebind import translate_to_backend
 
     node_names = case.spec.node_names()
@@ -624,9 +632,11 @@ def _run_once(
             "different run"
         )
     summary = Controls().attribute_failure(summary)
+    if skipped_command:
+        summary = _mark_truncated(summary, skipped_command)
     ovs_bug = explain_ovs_bug(summary) if backend == "sim" else ""
     event_log = list(event_log_lines(summary))
-    if recorder is not None and recorder.stays and path is None:
+    if recorder is not None and recorder.stays and options.path is None:
         # The other events were already printed during the run.
         event_log[:-1] = [line for line in event_log[:-1] if has_tag(line, *ImpactEvent)]
     measurements = [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
@@ -639,9 +649,22 @@ def _run_once(
         **summary_data(summary, replay_arguments),
         "ovsBug": ovs_bug or None,
         **serialize_releases(case.spec.versions),
+        **serialize_uncopied(case.spec),
     }
-    write(json_data.dump(fields) if output_format == "json" else "\n".join(event_log), path)
+    write(json_data.dump(fields) if options.form == "json" else "\n".join(event_log), options.path)
     _report_ovs_bug(ovs_bug)
+    _exit_unless_passed(context, case, summary)
+
+
+def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> single_run.RunSummary:
+    """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
+    summary = replace(summary, skipped_command=skipped_command)
+    if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",):
+        return replace(summary, verdict=single_run.Verdict.DONE, reasons=(), explanation=None)
+    return summary
+
+
+def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.RunSummary) -> None:
     if summary.stall_explanation is not None and has_unaccepted_stall(summary):
         limit = select_stall_limit(case.max_stall)
         print_message(f"the run failed: writes stopped for more than {limit:g} s without a fault (L2)")
@@ -650,6 +673,9 @@ def _run_once(
         context.exit(ExitCode.FAILED)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
+    if summary.is_inconclusive:
+        print_message("next: remove that command to get a verdict on the rest, or test it on a disposable cluster")
+        context.exit(ExitCode.INCONCLUSIVE)
     if is_unacceptable_refusal(summary):
         subject = "a Python procedure" if summary.case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")

@@ -119,13 +119,18 @@ class GateInput:
         self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
     ) -> list[GateResult]:
         """Gate a file whose first run as a whole raised ``error``. Raise an error if there is no other method."""
-        from harness.addons.gate.script_stages import gate_idle_program
+        from harness.addons.gate.script_stages import gate_idle_program, report_untested_program
+        from harness.addons.gate.skipped_commands import OnlySkippedChanges
 
         is_document = not is_program(program.file)
-        if self.parse_error is not None:
+        if self.parse_error is not None and not is_document:
             with suppress(BadInput):
-                if not is_document and (idle := gate_idle_program(program, settings)):
+                if idle := gate_idle_program(program, settings):
                     return [idle]
+        if isinstance(error, OnlySkippedChanges) and not is_document:
+            # Unlike an error, an inconclusive result has reports, and a pull request can approve it.
+            return [report_untested_program(program, settings, error.run, settings.clock())]
+        if self.parse_error is not None:
             if is_document or isinstance(self.parse_error, UnreachedChanges):
                 print_message(f"note: {error}")
                 raise self.parse_error from None

@@ -14,6 +14,7 @@ from harness.cli.output import print_message
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.report.uncopied_problems import format_uncopied
 from harness.util.tagged_text import has_tag
 
 
@@ -36,6 +37,7 @@ def build_lab_from_source(
     if not source.files:
         spec = source.spec()
         report_other_cluster(spec)
+        _report_uncopied(spec)
         return cluster_spec.LabFromFiles(spec, ())
     for name in ("members", "spares"):
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
@@ -52,6 +54,7 @@ def build_lab_from_source(
     for assumption in cluster.assumptions:
         if not (is_input_described and has_tag(assumption, ProblemKind.NOT_QUERIED)):
             print_message(f"assumed: {assumption}")
+    _report_uncopied(cluster.spec)
     if cluster.spec.down:
         print_message(f"note: nodes that are down in the input start powered off: {', '.join(cluster.spec.down)}")
     if initial_faults:
@@ -69,3 +72,8 @@ def build_lab_from_source(
         )
         return replace(cluster, spec=replace(cluster.spec, files=()))
     return cluster
+
+
+def _report_uncopied(spec: ClusterSpec) -> None:
+    for line in format_uncopied(spec):
+        print_message(line)

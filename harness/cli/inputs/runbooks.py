@@ -22,6 +22,7 @@ from harness.procedures.planning import lookup
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
+from harness.util.progress import Notify, discard
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,6 +46,8 @@ class SelectedRunbook:
     """
     plan: Plan | None = None
     """The plan, if the file is a saved plan that is to be applied to another node."""
+    on_skipped_command: Notify = discard
+    """A callback that receives the location and text of the line before which a single run stops."""
 
 
 def lab_for_runbook(
@@ -128,23 +131,13 @@ def bind_to_lab(selected: SelectedRunbook, spec: ClusterSpec) -> PlanRequest:
         )
     _check_membership(selected.name, first.verb, first.node, view)
     plan = first.simulated_plan()
-    if (
-        first.first_unsimulated_line and not selected.is_single_run
-    ):  # A verdict must not be based on only part of the procedure.
-        text, why = next(
-            (stop.text, stop.why) for stop in first.unsimulated_commands if stop.line == first.first_unsimulated_line
-        )
-        todo = "to test the steps before this line, use ovnswap gate, or add --no-faults for a single run"
-        raise BadInput(
-            f"{selected.name}:{first.first_unsimulated_line}: cannot simulate this line: {text[:120]}",
-            why=why,
-            todo=todo,
-        )
-    if first.first_unsimulated_line:
-        print_message(
-            f"note: line {first.first_unsimulated_line} of {selected.name} "
-            "cannot be simulated, so the run stops before it"
-        )
+    if line := first.first_unsimulated_line:
+        text, why = next((stop.text[:120], stop.why) for stop in first.unsimulated_commands if stop.line == line)
+        if not selected.is_single_run:  # A verdict must not be based on only part of the procedure.
+            todo = "to test the steps before this line, use ovnswap gate, or add --no-faults for a single run"
+            raise BadInput(f"{selected.name}:{line}: cannot simulate this line: {text}", why=why, todo=todo)
+        print_message(f"note: line {line} of {selected.name} cannot be simulated, so the run stops before it")
+        selected.on_skipped_command(f"{selected.name}:{line}: {text}")
     return request_for_plan(plan, view)
 
 

@@ -20,6 +20,7 @@ from harness.cli.output import (
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.report.uncopied_problems import format_uncopied
 from harness.util.project_file import list_config_directories
 
 
@@ -237,4 +238,6 @@ def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions) -> ClusterS
     print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")
     for assumption in cluster.assumptions:
         print_message(f"assumed: {assumption}")
+    for line in format_uncopied(cluster.spec):
+        print_message(line)
     return cluster.spec

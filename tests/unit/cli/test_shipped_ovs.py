@@ -163,7 +163,7 @@ def test_replay_command_of_game_day_keeps_shipped_ovs(
 ) -> None:
     commands: list[str] = []
     monkeypatch.setattr(
-        "harness.cli.commands.lab._run_practice_session", lambda *values: commands.append(values[-1]) or (0, True)
+        "harness.cli.commands.lab._run_practice_session", lambda *values: commands.append(values[-1]) or (0, 0)
     )
     sources = [word for name in files for word in ("--from", name)]
     result = ovnswap("lab", *sources, "--game-day", "--kube-ovn", "v1.12.28", "--", "true")

@@ -15,6 +15,7 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster.unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
 from harness.report.rehearsal_parts.brief import WIDTH, Remark, list_disruptions, list_omissions
+from harness.report.uncopied_problems import list_uncopied_remarks
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import clean
@@ -60,8 +61,8 @@ def describe_tested(result: GateResult) -> Remark | None:
 
 
 def list_run_warnings(result: GateResult) -> list[Remark]:
-    """Return the failed runs that do not fail the gate, and a warning if a tested release was not examined."""
-    warnings = []
+    """Return the failed runs that do not fail the gate, and warnings about the tested cluster and releases."""
+    warnings = list_uncopied_remarks(result.subject.base)
     if stopped := sum(failure.count for failure in result.unresumable_failures):
         problem = f"cannot resume after a member fails ({count_noun(stopped, 'run')})"
         warnings.append(Remark("warning", problem, "cannot resume"))

@@ -61,6 +61,9 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
         cases.append(_build_case(result, "write stall", result.long_stall_description, text, 0.0))
     if result.has_unaccepted_waiver:
         cases.append(_build_case(result, "waiver", result.waiver_description, "", 0.0))
+    for gap in result.gaps:
+        cases.append(_build_case(result, f"untested: {gap.description}", "", "", 0.0))
+        ElementTree.SubElement(cases[-1], "skipped", message=_sanitize_xml(gap.description))
     if result.baseline_name:
         cases.append(
             _build_case(

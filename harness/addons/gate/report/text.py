@@ -57,6 +57,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.report.rehearsal_parts.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
 from harness.report.switch_text import format_switch_facts, serialize_restarts
+from harness.report.uncopied_problems import serialize_uncopied
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -658,6 +659,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         ],
         "untestedHazards": result.untested_hazards_reason or None,
         "warnings": [remark.text for remark in list_run_warnings(result)],
+        **serialize_uncopied(result.subject.base),
         "maxStallSeconds": result.subject.max_stall,
         "substitution": result.subject.substitution or None,
         "partial": result.incomplete_reason or None,

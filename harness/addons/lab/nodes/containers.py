@@ -15,7 +15,7 @@ from harness.addons.lab.nodes.system_tools import system_programs
 from harness.addons.lab.protocols import LabCluster
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
-from harness.addons.lab.shell.interpreter import Shell, ShellProgram, Streams, Unknown
+from harness.addons.lab.shell.interpreter import Shell, ShellProgram, Streams, Unknown, describe_missing_program
 
 NODE_SHELL_NAMESPACE = "ovnswap-nodes"
 """A hidden namespace whose pods represent the nodes. The lab's ssh program reaches a node by an exec into them."""
@@ -168,7 +168,7 @@ class Containers:
     async def run(self, shell: Shell, argv: list[str], streams: Streams) -> int | None:
         """Run a program without shell parsing. Return its exit code, or None if the program is not found."""
         if posixpath.basename(argv[0]) not in shell.programs and not shell.place:
-            self.record_unsupported(f"{' '.join(argv)} in a container")
+            self.record_unsupported(describe_missing_program(argv))
             return None
         try:
             return await shell.call(argv, streams)

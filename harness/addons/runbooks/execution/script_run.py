@@ -26,7 +26,7 @@ from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand, assess_unsupported
-from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
+from harness.addons.lab.shell.interpreter import Endless, MissingProgram, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.lab.stubs import get_stubs
 from harness.addons.lab.workloads import watch_image_changes
@@ -199,6 +199,11 @@ class ScriptRun:
     """Whether NODE_IPS lists other addresses at the end than at the start."""
     commands: tuple[ExecutedCommand, ...] = field(default=(), repr=False, compare=False)
     """All cluster commands and sleeps in order, including repetitions. Empty if a fault was injected."""
+
+    @property
+    def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:
+        """The commands in ``refused`` that may change the cluster, or whose result the script may use."""
+        return tuple(command for command in self.refused if command.changes or command.decides)
 
     @property
     def known_issue(self) -> str:
@@ -395,6 +400,14 @@ class ScriptRun:
         text = with_symptom(f"{self.stall[1]} (limit: {select_stall_limit(self.max_stall):g} s)", "write stall")
         return give_verdict(RunFindings(leftovers=(text,)))
 
+    def describe_skipped_command(self, name: str = "") -> str:
+        """Return the location and text of the first of :attr:`skipped_commands` of the script ``name``, or ""."""
+        if not self.skipped_commands:
+            return ""
+        command = self.skipped_commands[0]
+        file, line = command.file or name, command.line or "?"
+        return f"{file}:{line}: {command.what}" if file else f"line {line}: {command.what}"
+
     def summary(self, case: Case) -> RunSummary:
         """Convert the run to the summary format of a procedure rehearsal. A stall above the limit makes it stuck."""
         history, recording = self.judged.history, self.judged.recording
@@ -416,6 +429,7 @@ class ScriptRun:
             story=self.event_log,
             digest=hashlib.sha256(repr((case, self.event_log)).encode()).hexdigest()[:16],
             cpu=0.0,
+            skipped_command=self.describe_skipped_command(),
             switch_restarts=self.judged.switch_restarts,
             ends_without_quorum=self.needs_lost_node or not all(end.leaders.values()),
         )
@@ -772,6 +786,7 @@ class _RunSupervisor:
         harmful = [request for request in missing if find_tag(request.what, KnownHarm)]
         missing = [request for request in missing if request not in harmful]
         refused, misled = [], math.inf
+        missing_programs = dict(change_log.missing_programs)
         # If the lab could not install a database file, the state of the databases says nothing about the script.
         skipped_copies = [
             request
@@ -790,6 +805,8 @@ class _RunSupervisor:
             refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
             if decides or unsupported.changes:
                 misled = min(misled, request.at)
+                if missing_program := find_tag(request.what, MissingProgram):
+                    missing_programs[missing_program.name] = None
         # After an unsupported command, such as `helm get values`, an upgrade may lack values that it has in production.
         harmful = [program.to_display_location(request) for request in harmful if request.at < misled]
         # A script that restores database files must stop the servers, so a loss of quorum is expected.
@@ -821,7 +838,7 @@ class _RunSupervisor:
             unknown_objects=objects.list_unknown_objects(),
             stopped_nodes=tuple(self._actions.stopped_nodes),
             has_failed_call=change_log.failed_calls > 0,
-            missing_programs=tuple(change_log.missing_programs),
+            missing_programs=tuple(missing_programs),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             commands=list_executed_commands(change_log.history or (), program, self._observer),

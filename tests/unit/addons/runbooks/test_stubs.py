@@ -104,8 +104,8 @@ def test_stub_replaces_every_form_of_call_and_prints_plain_text(way: str) -> Non
 @pytest.mark.slow
 def test_gate_suggests_stub_for_missing_program() -> None:
     result = ovnswap("gate", "swap.sh", "--runs", "1")
-    assert result.exit_code == 2
-    assert "--stub amtool" in result.stderr
+    assert result.exit_code == 7
+    assert "--stub amtool" in result.stdout
 
 
 @pytest.mark.slow
