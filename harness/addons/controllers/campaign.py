@@ -113,6 +113,11 @@ class EventResults:
     def failed_runs(self) -> list[ControllerRun]:
         return [result for result in (self.calm, *self.hurt) if self.attributed_failures(result) and not result.stopped]
 
+    @property
+    def unsupported_changes(self) -> list[str]:
+        """The changes in any run that the lab did not simulate."""
+        return list(dict.fromkeys(change for run in (self.calm, *self.hurt) for change in run.unsupported_changes))
+
 
 def load_events(names: Sequence[str]) -> dict[str, MachineEvent]:
     """Load the events in ``names``, keyed by the argument that selects each one.
@@ -390,13 +395,21 @@ def _run_controller_case(work: RunArguments) -> ControllerRun:
 
 
 def _event_exit_code(result: EventResults) -> ExitCode:
-    return (
-        ExitCode.FAILED if result.failed_runs else ExitCode.INCONCLUSIVE if result.skipped_fault_runs else ExitCode.OK
-    )
+    if result.failed_runs:
+        return ExitCode.FAILED
+    return ExitCode.INCONCLUSIVE if result.skipped_fault_runs or result.unsupported_changes else ExitCode.OK
 
 
 def _baseline_verdict(result: EventResults) -> str:
-    return next((reason.end for reason in result.attributed_failures(result.calm)), "passed")
+    default = "unknown" if result.calm.unsupported_changes else "passed"
+    return next((reason.end for reason in result.attributed_failures(result.calm)), default)
+
+
+def _format_unsupported_changes(results: Sequence[EventResults]) -> Iterable[str]:
+    changes = list(dict.fromkeys(change for entry in results for change in entry.unsupported_changes))
+    yield from (f"not supported by the lab: {clean(change)}" for change in changes[:MAX_OUTPUT_LINES])
+    if changes:
+        yield "next: disable these changes to get a verdict on the rest, or test them on a disposable cluster"
 
 
 def _format_report(
@@ -432,6 +445,7 @@ def _format_report(
         for entry in results[0].calm.unsupported_objects
     )
     yield from (f"not tested: {clean(entry)} (the lab does not call webhooks)" for entry in results[0].calm.webhooks)
+    yield from _format_unsupported_changes(results)
     yield from (
         f"denied by RBAC: {clean(request)}"
         for request in dict.fromkeys(request for entry in results for request in entry.calm.denied_requests)
@@ -503,6 +517,7 @@ def _report_data(
             "switchRestarts": serialize_restarts(outcome.switch_restarts),
         }
         skipped = {"notApplied": list(outcome.unsupported_objects), "webhooksNotCalled": list(outcome.webhooks)}
+        skipped["notSimulated"] = list(outcome.unsupported_changes)
         return {**results, "refused": list(outcome.denied_requests), **skipped, **failure_details}
 
     events = [

@@ -30,6 +30,8 @@ class ControllerPod:
     service_account: str = ""
     variables: Mapping[str, str] = field(default_factory=dict)
     files: Mapping[str, bytes] = field(default_factory=dict)
+    workload: str = ""
+    """The name of the workload that runs the controller, or "" if the manifests have none."""
 
 
 def load_manifests(path: Path) -> list[Object]:
@@ -145,9 +147,8 @@ def derive_controller_pod(objects: Sequence[Object], program: str, namespace: st
         )
         for reference, entries in _find_references(source, "KeyRef", data):
             variables[item["name"]] = entries.get(reference["key"], b"").decode(errors="replace")
-    return ControllerPod(
-        meta["namespace"], account if bound else "", variables, dict(_mounted_files(spec, container, data))
-    )
+    files = dict(_mounted_files(spec, container, data))
+    return ControllerPod(meta["namespace"], account if bound else "", variables, files, workload=meta["name"])
 
 
 ConfigData = Mapping[tuple[str, str], Mapping[str, bytes]]

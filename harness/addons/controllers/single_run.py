@@ -26,12 +26,14 @@ from harness.addons.controllers.manifests import (
     select_lab_objects,
 )
 from harness.addons.lab.clock import LabClock
+from harness.addons.lab.kube.node_access import describe_node_access
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent, keeps_quorum
 from harness.addons.lab.practice import PracticeResult, is_tidiness_violation
 from harness.addons.lab.practice_report import abbreviate
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
+from harness.addons.lab.sandbox.unsupported import assess_unsupported
 from harness.addons.lab.state_dirs import HOST, KUBECONFIG
 from harness.addons.runbooks.execution.script_run import SandboxLab, open_sandbox_lab
 from harness.cluster import CENTRAL, DATABASES, Database
@@ -256,6 +258,8 @@ class ControllerRun:
     event_started_at: float = 0.0
     """The time at which the event started."""
     switch_restarts: SwitchRestarts | None = None
+    unsupported_changes: tuple[str, ...] = ()
+    """The changes that the lab did not simulate, such as a Job that can act on its node."""
 
 
 def select_suspect_changes(changes: Sequence[RecordedRequest]) -> list[RecordedRequest]:
@@ -296,6 +300,7 @@ class _ControllerProcesses:
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
         self._output = stack.enter_context((lab.folder / "output").open("ab"))
         self.unsupported_objects: Sequence[str] = ()
+        self._node_workloads: Sequence[str] = ()
         self.pod = ControllerPod(lab.cluster.spec.namespace)
         self._options = controller.prepare_sandbox(lab, self.pod)
         if controller.manifests is not None:
@@ -337,6 +342,12 @@ class _ControllerProcesses:
                 self._lab.sandboxes.remove(box)
                 self.start()
 
+    def list_unsupported_changes(self) -> tuple[str, ...]:
+        """Return the workloads in the manifests and the controller's changes that the lab did not simulate."""
+        requests = self._lab.server.call_between_requests(lambda: list(self._lab.server.unsupported_requests))
+        commands = (assess_unsupported(RecordedRequest(0.0, what, ""), (), shell=False) for what in requests)
+        return (*self._node_workloads, *(command.what for command in commands if command.changes))
+
     def _install(self, path: Path) -> None:
         """Apply the manifests and derive the controller's pod from them. Raise :class:`BadInput` on failure."""
         lab, namespace = self._lab, self._lab.cluster.spec.namespace
@@ -351,11 +362,15 @@ class _ControllerProcesses:
             batches, self.unsupported_objects = select_lab_objects(
                 objects, {resource.kind for resource in lab.server.objects.resources}, namespace
             )
+            # The controller's own workload is exempt, because its program does run in the sandbox.
+            others = (item for item in objects if item["metadata"]["name"] != self.pod.workload)
+            self._node_workloads = [*filter(None, map(describe_node_access, others))]
         file = lab.folder / "manifests.json"
         self._options += ["--ro-bind", str(file), "/lab/manifests.json"]
         for items in filter(None, batches):
             file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, default=str))
             self._kubectl("apply --validate=false --server-side --force-conflicts -f /lab/manifests.json >/dev/null")
+        lab.server.call_between_requests(lab.server.unsupported_requests.clear)
 
     def _kubectl(self, arguments: str) -> str:
         """Run kubectl in the sandbox and return its output. If it fails, raise :class:`BadInput` with the output."""
@@ -456,6 +471,7 @@ def run_controller(
             switch_restarts=lab.practice.observer.read_switch_restarts(),
             unsupported_objects=tuple(running.unsupported_objects) if running else (),
             webhooks=_find_webhooks(lab),
+            unsupported_changes=running.list_unsupported_changes() if running else (),
             event_steps=tuple(lab.practice.infrastructure.log),
         )
 

@@ -22,6 +22,7 @@ from harness.addons.runbooks.tracer import find_script_branches
 from harness.addons.runbooks.unreached import (
     ChangingCommand,
     Effect,
+    advise_matching_hosts,
     advise_reaching,
     find_changing_commands,
     find_effects,
@@ -137,9 +138,11 @@ def check_branches(
                 pending = [command for command in pending if command not in reached]
                 reached_on.append(broken.description)
                 findings += [_report_harm(path, command, broken, harm) for command in reached if harm]
-    findings += [_report_unreached(path, command, arguments) for command in pending]
+    unreached = [_report_unreached(path, command, arguments) for command in pending]
+    if runs and runs[0].unmatched_hosts:
+        unreached = [replace(finding, fix=advise_matching_hosts(runs[0].unmatched_hosts)) for finding in unreached]
     calls = _report_unreached_calls(path, pending, runs, arguments)
-    return BranchReport((*rollbacks, *findings), tuple(reached_on), calls)
+    return BranchReport((*rollbacks, *findings, *unreached), tuple(reached_on), calls)
 
 
 def _report_unreached_calls(

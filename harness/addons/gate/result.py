@@ -260,6 +260,8 @@ class GateResult:
     """The commands that the base of a pull request does not reach. They are listed only if the procedure has any."""
     inherited_gaps: tuple[Gap, ...] = ()
     approved_gaps: tuple[Gap, ...] = ()
+    unmatched_hosts: tuple[str, ...] = ()
+    """The host patterns of the Ansible plays that were skipped because they match no host."""
 
     @property
     def is_sample(self) -> bool:

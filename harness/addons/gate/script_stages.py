@@ -472,6 +472,7 @@ class _ScriptRunner:
             if others
             else self.first.way,
             bash_check=self._bash_check,
+            unmatched_hosts=self.first.unmatched_hosts,
         )
 
     def _may_leave_incomplete(self, case: Case) -> bool:

@@ -45,6 +45,8 @@ class ChangeLog:
         """The programs that the script called, but that the lab could not run."""
         self.notes: dict[str, None] = {}
         """Remarks about the run that do not affect its verdict, such as a skipped Ansible play."""
+        self.unmatched_hosts: dict[str, None] = {}
+        """The host patterns of the Ansible plays that were skipped because they match no host."""
         self.plan_executor: LabExecutor | None = None
         """The executor for the script's ``ovnswap apply`` commands, or None if this lab cannot run plans."""
         self.stopped_request: PlanRequest | None = None

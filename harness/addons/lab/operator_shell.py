@@ -81,6 +81,7 @@ class OperatorShell(ShellHooks):
         self.changes, self.cluster, self.clock, self._namespace = changes, changes.cluster, changes.clock, namespace
         self.containers = Containers(self.cluster, self.clock, lambda: changes.call, power=changes.power)
         self.objects = LabObjects(self.cluster, self.clock)
+        self.objects.report_unsupported = self.containers.record_unsupported
         self.in_process_kubectl = InProcessKubectl(changes, self.objects, self.containers, alone=True)
         self._files, self._in_program = FileTree(), False
         self.home = choose_script_directory(texts)

@@ -169,6 +169,12 @@ def advise_reaching(path: Path, command: ChangingCommand, arguments: Sequence[st
     return f"check this target by name: {shlex.join(words)}"
 
 
+def advise_matching_hosts(patterns: Sequence[str]) -> str:
+    """Return advice for a playbook whose plays for the host ``patterns`` were skipped."""
+    names = ", ".join(f"'{pattern}'" for pattern in patterns)
+    return f"no hosts matched {names}, so add a file named inventory next to the playbook"
+
+
 def find_effects(command: str) -> frozenset[Effect]:
     """Return the effects of a command, which may be written as a shell command or as a list of arguments."""
     words = re.sub(r"""["'],\s*f?|["']|\\\n""", lambda match: " " * (len(match[0]) > 1), command).split()

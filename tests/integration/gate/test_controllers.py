@@ -348,6 +348,43 @@ time.sleep(1e6)
 
 
 @needs_sandbox
+@pytest.mark.parametrize(("command", "code"), [(["reboot"], 7), (["sleep", "60"], 0)])
+def test_controller_is_inconclusive_if_its_pod_can_act_on_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: list[str], code: int
+) -> None:
+    spec = {"hostPID": True, "containers": [{"name": "main", "image": "alpine", "command": command}]}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "fence"}, "spec": spec}
+    text = f'ask("POST", "/api/v1/namespaces/default/pods", {pod})\ntime.sleep(1e6)\n'
+    (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
+    (tmp_path / "events.toml").write_text(SHORT_EVENTS_TOML)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 10.0)
+    options = ("--jobs", "1", "--fault", "none", "--controller", f"{sys.executable} controller.py")
+    result = ovnswap("gate", "events.toml:quiet", *options)
+    assert result.exit_code == code, result.output
+    assert ("pod/fence can act on its node" in result.stdout) is bool(code)
+
+
+@needs_sandbox
+@needs_kubectl
+def test_privileged_workload_in_manifests_is_reported_unless_it_is_controller(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(single_run, "SETTLE_SECONDS", 10.0)
+    manifests = []
+    for name in ("manager", "agent"):
+        labels, pod = {"app": name}, {"hostPID": True, "containers": [{"name": name, "image": f"example.org/{name}"}]}
+        spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+        meta = {"name": name, "namespace": "kube-system"}
+        manifests.append({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": meta, "spec": spec})
+    (tmp_path / "all.yaml").write_text("\n---\n".join(map(json.dumps, manifests)))
+    (tmp_path / "controller.py").write_text("import time\ntime.sleep(1e6)\n")
+    controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
+    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec())
+    assert [change.split()[0] for change in run.unsupported_changes] == ["daemonset/agent"]
+
+
+@needs_sandbox
 def test_failure_report_has_log_and_rerun_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "events.toml").write_text(SHORT_EVENTS_TOML)
     text = """
@@ -665,6 +702,7 @@ def test_example_controller_survives_temporary_node_outage() -> None:
     command = f"{sys.executable} -m kopf run -A --standalone examples/controller/members.py"
     run = run_controller(Controller(command, ROOT), EVENTS["back"], ClusterSpec())
     assert not run.reasons
+    assert not run.unsupported_changes
 
 
 def test_controller_command_without_executable_is_rejected() -> None:

@@ -12,6 +12,7 @@ from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, 
 from harness.addons.gate.result import INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
+from harness.addons.runbooks.unreached import advise_matching_hosts
 from harness.cluster.unexamined import describe_unexamined
 from harness.rehearsal.receipt import LESS
 from harness.report.rehearsal_parts.brief import WIDTH, Remark, list_disruptions, list_omissions
@@ -69,6 +70,8 @@ def list_run_warnings(result: GateResult) -> list[Remark]:
     if result.has_changed_addresses:
         problem = "the members' addresses differ from the baseline's; state a cluster file to check them"
         warnings.append(Remark("warning", problem, "changed addresses"))
+    if result.unmatched_hosts:
+        warnings.append(Remark("warning", advise_matching_hosts(result.unmatched_hosts)))
     if unexamined := describe_unexamined(variant.versions for variant in result.tested_variants):
         warnings.append(Remark("warning", unexamined))
     for run in result.other_releases:

@@ -16,6 +16,7 @@ from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube import schemas, services
 from harness.addons.lab.kube.derived_objects import DerivedObjects
 from harness.addons.lab.kube.events import Events
+from harness.addons.lab.kube.node_access import describe_node_access
 from harness.addons.lab.protocols import LabCluster
 
 _TIMESTAMP_FIELDS = (
@@ -47,6 +48,8 @@ class LabObjects:
         self.changed = asyncio.Event()
         self.watches_delayed = False
         self.watched_changes = 0
+        self.report_unsupported: Callable[[str], None] = lambda _description: None
+        """The callback for a workload that a client has written, but whose effect the lab does not simulate."""
         self._store = cluster.kube.store
         self._kube = cluster.kube
         self._not_found: dict[ObjectKey, str] = {}
@@ -239,7 +242,9 @@ class LabObjects:
 
     def create(self, resource: Resource, namespace: str, item: Object, manager: str = "", **how: Any) -> Object:
         item = services.allocate_addresses(self._kube, item, {}) if resource is resources.SERVICES else item
-        return self._after_change(self._store.create(resource.kind, namespace, item, manager=manager, **how), **how)
+        stored = self._store.create(resource.kind, namespace, item, manager=manager, **how)
+        self._check_node_access(stored, None, **how)
+        return self._after_change(stored, **how)
 
     def change(
         self, resource: Resource, namespace: str, name: str, new: Object, manager: str = "", **how: Any
@@ -247,9 +252,15 @@ class LabObjects:
         """Replace an object, or only its status, with ``new``. A resourceVersion in ``new`` must be the current one."""
         if resource is resources.SERVICES:
             new = services.allocate_addresses(self._kube, new, self._store.get(resource.kind, namespace, name))
-        return self._after_change(
-            self._store.replace(resource.kind, namespace, name, new, manager=manager, **how), **how
-        )
+        previous = self._store.find(resource.kind, namespace, name)
+        stored = self._store.replace(resource.kind, namespace, name, new, manager=manager, **how)
+        self._check_node_access(stored, previous, **how)
+        return self._after_change(stored, **how)
+
+    def _check_node_access(self, item: Object, previous: Object | None, *, dry: bool = False, **_how: Any) -> None:
+        """Report a workload that can act on its node. The write succeeds, so the client continues as in production."""
+        if not dry and (description := describe_node_access(item, previous)):
+            self.report_unsupported(description)
 
     def delete(self, resource: Resource, namespace: str, name: str, *, evicts: bool = False, **how: Any) -> Object:
         """Delete an object and return its last state, or its current state if it is still terminating.

@@ -94,6 +94,8 @@ class Containers:
             for mount in selected.get("volumeMounts") or []
             if (path := volumes.get(mount["name"])) is not None
         ]
+        if spec.get("hostPID"):  # Process 1 is then the node's init process.
+            mounts.append(Mount("/proc/1/root", node, "/"))
         if (instance := (name, state.get("restartCount", 0))) not in self._container_files:
             self._container_files[instance] = self.nodes.new_files()
         variables = {

@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.addons.lab.operator_shell import STANDARD_DIRECTORIES
+from harness.addons.lab.sandbox.program_paths import locate_real_kubectl, mount_program_paths
 from harness.addons.lab.state_dirs import (
     KUBECONFIG,
     KUBECTL_PLUGIN,
@@ -246,7 +247,7 @@ def _prepare_mounts(folder: Path) -> list[str]:
         "LANG": "C.UTF-8",
         "MAKEFILES": "/lab/inside/shell.mk",
         "OVNSWAP_LAB_CLOCK": str(CLOCK_PORT),
-        "OVNSWAP_LAB_KUBECTL": kubectl,
+        "OVNSWAP_LAB_KUBECTL": locate_real_kubectl(kubectl),
         "PATH": paths,
         "PYTHONPATH": "/lab/inside:/lab/packages",
     }
@@ -255,9 +256,11 @@ def _prepare_mounts(folder: Path) -> list[str]:
         options += ["--ro-bind", str(folder / name), f"/lab/{name}"]
     for default_path in ("/root/.kube/config", "/etc/kubernetes/admin.conf"):
         options += ["--ro-bind", str(folder / KUBECONFIG), default_path]
+    options += mount_program_paths(programs, ("helm", "kubectl", "ovnswap", "ssh", *EXTERNAL_PROGRAMS))
     for needed in dict.fromkeys((sys.base_prefix, kubectl, *venv_paths)):
-        if not needed.startswith("/usr/"):
-            options += ["--ro-bind", needed, needed]
+        target = locate_real_kubectl(kubectl) if needed == kubectl else needed
+        if not Path(target).is_relative_to("/usr"):
+            options += ["--ro-bind", needed, target]
     if Path(shell := os.path.realpath("/bin/sh")).name == "dash":
         options += ["--ro-bind", str(programs / "sh"), shell]
     if plugin:

@@ -93,6 +93,7 @@ class ApiServer(ChangeLog):
         with cluster.guard():
             self.objects = LabObjects(cluster, self.clock, self._authority.cert_pem.bytes().decode())
             """The object store. Access it only between two requests."""
+        self.objects.report_unsupported = self.record_unsupported
         self._requests = RequestHandlers(self.objects)
         self._ssl_context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         self._authority.issue_cert(HOST, "localhost").configure_cert(self._ssl_context)
@@ -192,15 +193,16 @@ class ApiServer(ChangeLog):
         - ``kubectl COUNT LINE...`` is followed by COUNT NUL-terminated arguments, and gets kubectl's result.
         - ``call COUNT LINE...``, ``lacking COUNT LINE...`` and ``now 0`` immediately get the current time.
         - ``unsupported COUNT LINE...`` is like ``lacking``, but for an operation that a stub cannot replace.
-        - ``note 1`` is followed by a NUL-terminated remark for the report, and also gets the current time.
+        - ``unmatched 1`` is followed by the host pattern of a skipped Ansible play, and also gets the current time.
         """
         disconnect_errors = ConnectionError, ValueError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*disconnect_errors):
             verb, number, *lines = (await reader.readline()).decode().split()
-            if verb in ("kubectl", "call", "lacking", "unsupported", "note"):
+            if verb in ("kubectl", "call", "lacking", "unsupported", "unmatched"):
                 args = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
-                if verb == "note":
-                    self.notes |= dict.fromkeys(args)
+                if verb == "unmatched":
+                    self.unmatched_hosts |= dict.fromkeys(args)
+                    self.notes[f"skipped the play for '{args[0]}', which matches no host"] = None
                 elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
             if verb == "lacking":
@@ -209,7 +211,7 @@ class ApiServer(ChangeLog):
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
             if verb == "pause":
                 self.record_sleep(float(number), lines)
-            if verb in ("call", "now", "lacking", "unsupported", "note"):
+            if verb in ("call", "now", "lacking", "unsupported", "unmatched"):
                 writer.write(f"{self.clock.now():.3f}\n".encode())
                 await writer.drain()
                 return

@@ -314,7 +314,7 @@ class ProcessFiles:
 
     def is_kernel_file(self, path: str) -> bool:
         """Return whether a write to ``path`` would control the kernel, which the lab does not simulate."""
-        return self.absolute(path).startswith("/proc/")
+        return self.resolve(path)[1].startswith("/proc/")  # A pod may mount the node's /proc at another path.
 
     def exists(self, path: str) -> bool:
         return self.is_file(path) or self.is_folder(path)
@@ -340,7 +340,9 @@ class ProcessFiles:
         tree, tree_path = self.resolve(path)
         if tree.is_folder(tree_path):
             raise NoFile("Is a directory")
-        if self.is_kernel_file(path) or not tree.is_folder(posixpath.dirname(tree_path)):
+        if self.is_kernel_file(path):
+            raise NotSimulated(FILE_NOT_FOUND_MESSAGE)
+        if not tree.is_folder(posixpath.dirname(tree_path)):
             raise NoFile(FILE_NOT_FOUND_MESSAGE)
         tree.write(tree_path, content)
 

@@ -615,7 +615,9 @@ class Shell:
             writer = self._buffer_writer(bytearray())
         else:
             path = self.files.absolute(target)
-            if self.files.is_kernel_file(path) or not self.files.is_folder(posixpath.dirname(path)):
+            if self.files.is_kernel_file(path):
+                raise NotSimulated("No such file or directory")
+            if not self.files.is_folder(posixpath.dirname(path)):
                 raise NoFile("No such file or directory")
             before = as_bytes(self.files.read(path)) if operator.endswith(">>") and self.files.is_file(path) else b""
             writer = self._buffer_writer(buffers.setdefault(path, bytearray(before)))

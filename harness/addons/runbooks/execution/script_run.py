@@ -199,6 +199,8 @@ class ScriptRun:
     """Whether NODE_IPS lists other addresses at the end than at the start."""
     commands: tuple[ExecutedCommand, ...] = field(default=(), repr=False, compare=False)
     """All cluster commands and sleeps in order, including repetitions. Empty if a fault was injected."""
+    unmatched_hosts: tuple[str, ...] = ()
+    """The host patterns of the Ansible plays that were skipped because they match no host."""
 
     @property
     def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:
@@ -831,6 +833,7 @@ class _RunSupervisor:
             had_faults_before_start=bool(hits) and not any(hit.step for hit in hits),
             container_actions=self._cluster.told(),
             lines_run=lines_run,
+            unmatched_hosts=tuple(change_log.unmatched_hosts),
             mistake=self._recovery.mistake,
             needs_lost_node=needs_lost_node,
             periods=periods,

@@ -47,7 +47,7 @@ class CallbackModule(CallbackBase):  # type: ignore[misc]
 
     def v2_playbook_on_no_hosts_matched(self) -> None:
         self._unmatched = f"no hosts matched '{self._hosts}': define it in a file named inventory next to the playbook"
-        programs.tell((), f"skipped the play for '{self._hosts}', which matches no host", how="note")
+        programs.tell((), self._hosts, how="unmatched")
 
     def v2_playbook_on_task_start(self, task: Any, is_conditional: bool) -> None:
         file, _, line = task.get_path().rpartition(":")

@@ -1,6 +1,6 @@
 # Bash sources this file (BASH_ENV) before a sandboxed script. It exports each command's call stack in OVNSWAP_LINES,
 # and reports missing programs to the lab.
-if [[ $0 != /lab/* && ($- = *[cs]* || $0 != /usr/* && $0 != /bin/*) ]]; then
+if [[ $0 != /lab/* && ! $0 -ef /lab/programs/${0##*/} && ($- = *[cs]* || $0 != /usr/* && $0 != /bin/*) ]]; then
   export OVNSWAP_LINES
   set -T
   command_not_found_handle() {

@@ -75,7 +75,7 @@ def tell(lines: Iterable[object], *words: str, how: str = "call") -> None:
     """Report a sandboxed script's next command ``words`` and its call stack ``lines`` to the lab.
 
     Pass ``how="lacking"`` to report that the command's program is not installed, or ``how="unsupported"`` if the lab
-    cannot run it for another reason. With ``how="note"``, the words are a remark for the report.
+    cannot run it for another reason. With ``how="unmatched"``, the word is the host pattern of a skipped play.
     """
     with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"])), None) as lab:
         text = f"{how} {len(words)} {' '.join(map(str, lines))}\n" + "".join(f"{word}\0" for word in words)
