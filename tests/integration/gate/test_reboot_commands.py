@@ -120,6 +120,7 @@ def test_sandbox_reports_declined_power_commands(tmp_path: Path) -> None:
     result = run(tmp_path, f"talosctl shutdown -n {THIRD}", f"ssh {THIRD} init q", way=SANDBOX)
     assert [(command.line, command.changes) for command in result.refused] == [(1, True), (2, True)]
     assert not result.has_stopped_machine
+    assert "reboot --nodes NODE" in result.output
 
 
 @pytest.mark.parametrize("command", ["ssh <node> sudo shutdown -r now", "talosctl reboot --nodes <node>"])
