@@ -14,6 +14,7 @@ from harness.addons.gate.baselines.step_changes import StepChanges
 from harness.addons.runbooks.execution.script_run import SANDBOX, ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
+from tests.support.paths import ROOT
 
 SPEC = ClusterSpec(versions=V1_16_2)
 K = "kubectl -n kube-system"
@@ -190,7 +191,7 @@ def test_gate_names_library_from_which_check_was_dropped(tmp_path):
 
 @pytest.mark.parametrize(("seconds", "errors"), [(10, ["PLAN-CHANGED"]), (40, [])])
 def test_gate_compares_commands_of_parsed_runbook(tmp_path, seconds, errors):
-    baseline = Path(__file__).parents[3] / "examples/manual-removal/remove-node.md"
+    baseline = ROOT / "examples/manual-removal/remove-node.md"
     edited = tmp_path / baseline.name
     edited.write_text(baseline.read_text().replace('"minReadySeconds":30', f'"minReadySeconds":{seconds}'))
     result = gate(edited, baseline)

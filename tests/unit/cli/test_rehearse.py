@@ -73,7 +73,7 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     event_log, _, explanation = replayed.stdout.partition("\n\n")
     *events, switch_restarts, stalls, outcome = event_log.splitlines()
     # Only a single run also logs the stalls and the pod restarts.
-    added = [event for event in events if re.search(r" s  (Kubernetes|[ns]b: writes) ", event)]
+    added = [event for event in events if re.search(r" s  (Kubernetes|[ns]b: (writes|last write)) ", event)]
     assert added
     assert [*(event for event in events if event not in added), outcome] == trace
     assert stalls.split()[0] == "stalls:"

@@ -296,7 +296,7 @@ def test_node_that_is_not_ready_is_down_in_lab(tmp_path: Path) -> None:
 
 
 FIX_FOR_CLUSTER = {
-    "kicked": ("repair", OLD_NODE),
+    "kicked": ("repair", OLD_NODE, "--accept-finding", f"file-not-verified:{OLD_NODE}"),  # Its files were not read.
     "nb-damaged": ("repair", OLD_NODE),
     "majority-lost": ("recover", "--gone", OLD_NODE, "--gone", "kube-ovn-control-plane3"),
 }
