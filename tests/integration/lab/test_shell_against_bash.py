@@ -81,6 +81,7 @@ SCRIPTS = [
     "mapfile -t l < <(printf 'a\\nb c\\n'); for ((i = 0; i < ${#l[@]}; i++)); do echo $i ${l[i]}; done; ((i == 2))",
     '[[ $A == one* && ! -z $F || $B ]] && echo 1; [[ $A == "one*" ]] || echo 2; [[ $A != *"e t"* ]]; echo $?',
     '[[ $IPS =~ ^([0-9]+)\\.0 ]] && echo ${BASH_REMATCH[1]}; [[ ( -n $B || $# -eq 2 ) && -n "$A" ]]; echo $?',
+    "r='^[0-9]{1,2}m'; [[ 30m =~ $r ]]; echo $?; [[ 300m =~ $r ]]; echo $?; [[ 30m =~ \"$r\" ]]; echo $? $r",
     '[ "$A" = "one two" -a ! -e /nowhere ] && [ $# -gt 1 ] && echo yes; [ -n "$B" ]',
     "set -e; f() { false; echo on; }; f || echo no; x=$(false; echo y); echo $x; ! true; false && true; f; echo not",
     "set -o pipefail; false | true; echo $? ${PIPESTATUS[0]}; ! false | true; echo $?; echo a | read v; echo $v",

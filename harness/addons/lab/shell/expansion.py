@@ -21,10 +21,13 @@ from harness.addons.lab.shell.expressions import Unknown, translate_posix_regex,
 from harness.addons.lab.shell.filesystem import ProcessFiles
 
 _MARK_QUOTED_TABLE = {ord(sign): 0xF000 + ord(sign) for sign in "*?[]{},\\^$.|+()/"}
-_NO_BRACES = {ord(sign): _MARK_QUOTED_TABLE[ord(sign)] for sign in "{},"}
+_NO_BRACES = {ord(sign): 0xF200 + ord(sign) for sign in "{},"}
+"""The markers for the braces in an expanded value. They start no brace expansion, but are special in a regex."""
+_RESTORE_BRACES = {private: chr(sign) for sign, private in _NO_BRACES.items()}
 _GAP, _QUOTES = "\uf100", "\uf101"
 """Markers for a field boundary and for quotes. The quote marker preserves an empty quoted word."""
 _UNMARK_TABLE = {private: chr(sign) for sign, private in _MARK_QUOTED_TABLE.items()} | {
+    **_RESTORE_BRACES,
     ord(_GAP): " ",
     ord(_QUOTES): "",
 }
@@ -83,7 +86,7 @@ def glob_to_regex(text: str, *, stars: bool = True) -> str:
             return {"*": ".*", "?": "."}.get(token) or re.escape(remove_quote_marks(token))
         return token
 
-    return "(?s)" + re.sub(r"\[[!^]?\]?(?:\[:\w+:\]|[^]])*\]|[\s\S]", part, text)
+    return "(?s)" + re.sub(r"\[[!^]?\]?(?:\[:\w+:\]|[^]])*\]|[\s\S]", part, text.translate(_RESTORE_BRACES))
 
 
 class WordExpander:
