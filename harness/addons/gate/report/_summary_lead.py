@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from html import escape
 
+from harness.addons.gate.baselines.approvals import ComparisonFinding
 from harness.addons.gate.report._pull_request import count_failed_runs, list_accepted_failures, list_accepted_gaps
 from harness.addons.gate.report._verdict import describe_outcome
 from harness.addons.gate.report.text import (
@@ -52,6 +53,10 @@ def format_lead(result: GateResult) -> Iterator[str]:
 def _format_cause(result: GateResult) -> Iterator[str]:
     if failure := next(iter(result.failures), result.long_stall):
         yield from _format_failure(result, failure)
+        # A step that the base had, such as a wait, often explains a failure that shows only a symptom.
+        for finding in result.errors:
+            if isinstance(finding, ComparisonFinding):
+                yield _format_item("Difference from the base", finding.seen)
     elif result.errors:
         finding = result.errors[0]
         yield _format_item("Line", locate_finding(result, finding))

@@ -128,7 +128,7 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
     if result.waived_steps:
         yield Remark("limits", result.waiver_description, "--accept-stall")
     if result.approval:
-        yield Remark("limits", f"approved in {result.approval}", "an approval")
+        yield Remark("limits", f"approved in {result.approval}", "approved failures or differences")
 
 
 def _list_warnings(result: GateResult) -> Iterator[Remark]:

@@ -338,6 +338,8 @@ def format_approval(result: GateResult) -> list[str]:
     pull_request = result.pull_request
     if pull_request is not None and pull_request.has_lost_writes:
         return ["approve: not possible, because a run loses writes"]
+    if pull_request is not None and pull_request.has_missing_runs and result.verdict == FAILED:
+        return [f"approve: not possible, because {clean(result.incomplete_reason)} and other failures may be missing"]
     if result.approval or not result.approval_digest:
         return [f"approved: {clean(regression)}" for regression in result.approved_regressions]
     lines, condition = list[str](), "if the change is intended"

@@ -34,6 +34,7 @@ from harness.report.page import render
 from harness.util.tagged_text import tag
 from tests.support.cli import ovnswap
 from tests.support.gate import succeed
+from tests.support.messages import mentions
 
 (SUBJECT,) = built_in_subjects("guarded:remove")
 VARIANT = SUBJECT.select_clusters()[0]
@@ -110,6 +111,7 @@ def test_timeout_at_any_run_is_inconclusive(simulate, runs):
 def test_new_failure_blocks_although_gate_times_out_afterwards():
     result = gate(lambda case: lose_quorum(case) if case.hits else succeed(case), budget=28)
     assert (result.verdict, result.pull_request.has_missing_runs) == (FAILED, True)
+    assert mentions("\n".join(format_gate_report([result])), "approve: not possible", result.incomplete_reason)
 
 
 def test_rare_failure_of_base_is_inherited_unless_it_now_occurs_with_usual_timing():
