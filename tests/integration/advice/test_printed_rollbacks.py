@@ -89,8 +89,8 @@ def test_rollback_of_script_restores_cluster_in_real_shell(change: Change, numbe
 def test_reverse_plan_of_manual_restores_cluster_after_export_of_0_6(name: str, tmp_path: Path) -> None:
     """Follow the upgrade step of 0.7.0. Older exports do not print the reverse plan, so it comes from the manual."""
     export = RELEASED_DIR / "cf195cf1" / name
-    manual = (ROOT / "docs/how-to/change-a-node.md").read_text(encoding="utf-8")
-    example = manual.partition("### Roll back an export")[2].split("```")[1].strip()
+    manual = (ROOT / "docs/how-to/export-a-plan.md").read_text(encoding="utf-8")
+    example = manual.partition("### Run the reverse plan")[2].split("```")[1].strip()
     # The export accepts only the Raft cluster IDs of the lab from which it was planned, which had no seed.
     change = replace(REMOVE, versions=Versions((1, 20), "v1.13.15", "3.1"))
     with closing(Trial(change, 1, tmp_path, tape=Tape())) as trial:
