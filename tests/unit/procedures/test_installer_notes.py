@@ -177,5 +177,6 @@ def test_runbook_ends_with_list_and_keeps_backslash_in_code():
 
 def test_link_leads_to_table_of_installers():
     page = (ROOT / LINK.partition("#")[0]).read_text(encoding="utf-8")
-    section = page.partition("\n## Update the installer\n")[2].partition("\n## ")[0]
+    assert "(update-the-installer.md)" in page.partition("# Update the installer\n")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/how-to/update-the-installer.md").read_text(encoding="utf-8")
     assert {"Helm", "install.sh", "kubespray", "kubeasz", "KubeKey"} <= set(re.findall(r"(?m)^\| `?([\w.]+)", section))
