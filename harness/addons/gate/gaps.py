@@ -10,13 +10,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from harness.addons.lab.kube.node_access import SkippedWorkload
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.util.tagged_text import has_tag
 
 if TYPE_CHECKING:
     from harness.addons.gate.subject import Subject
+
+_NOT_SUPPORTED = "not supported by the lab"
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +39,19 @@ class Gap:
     line: int = 0
     unreached_command: str = ""
     fix: str = ""
+
+
+def describe_unsupported(command: UnsupportedCommand) -> str:
+    """Return the description of ``command``, which states exactly once that the lab does not support it."""
+    text = command.what.removesuffix(f": {_NOT_SUPPORTED}")
+    return text if _NOT_SUPPORTED in text else f"{_NOT_SUPPORTED}: {text}"
+
+
+def advise_without_stub(commands: Iterable[UnsupportedCommand]) -> str:
+    """Return the next step for unsupported ``commands`` that a stub cannot replace."""
+    if any(has_tag(command.what, SkippedWorkload.ACTS_ON_NODE) for command in commands):
+        return "to test the pod's command, run it with ssh NODE COMMAND in a copy of the script"
+    return "remove these lines to get a verdict on the rest, or test them on a disposable cluster"
 
 
 def list_command_gaps(findings: Sequence[LintFinding], refused: Iterable[UnsupportedCommand], file: str) -> list[Gap]:

@@ -234,7 +234,7 @@ class GateResult:
     skipped_steps: tuple[str, ...] = ()
     """The procedure's own steps that any of those runs skipped."""
     stub_advice: str = ""
-    """The suggestion to stub the programs that the lab could not run, if any."""
+    """The advice on the programs that the lab could not run, such as a stub, if any."""
     command_step_count: int = 0
     """The number of ``RunCommand`` steps in the plan. A lab does not execute their programs."""
     tested_variants: tuple[ClusterVariant, ...] = ()
@@ -260,6 +260,8 @@ class GateResult:
     """The commands that the base of a pull request does not reach. They are listed only if the procedure has any."""
     inherited_gaps: tuple[Gap, ...] = ()
     approved_gaps: tuple[Gap, ...] = ()
+    overlapping_shutdowns: tuple[str, ...] = field(default=(), kw_only=True)
+    """The members that had pending shutdowns at the same time in the fault-free run."""
     unmatched_hosts: tuple[str, ...] = ()
     """The host patterns of the Ansible plays that were skipped because they match no host."""
 

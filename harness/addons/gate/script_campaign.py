@@ -38,6 +38,7 @@ from harness.addons.gate.skipped_commands import (
 )
 from harness.addons.gate.subject import KUBECTL_SECONDS, Subject
 from harness.addons.lab.kube.requests import RecordedRequest
+from harness.addons.lab.nodes.power import describe_overlapping_shutdowns
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.lab.stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.addons.runbooks import reader
@@ -538,6 +539,7 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
     report += [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
     if script.stubs:
         report.append(describe_stubs(script.stubs))
+    report += _format_shutdown_warning(result)
     report += [*format_skipped_commands(str(script.path), result.skipped_commands), *_format_advice([result])]
     report += [f"method:  {clean(format_execution_method(result.way))}", "output:", *_output_tail(result)]
     return "\n".join(report), code
@@ -559,6 +561,7 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         f"result:  without faults: {summarize_run(baseline)}",
     ]
     report += [f"BROKEN:  {clean(fault)}" for fault in baseline.verdict[1]]
+    report += _format_shutdown_warning(baseline)
     report += format_skipped_commands(name, tried.unsupported_commands)
     if baseline.verdict[1]:
         report += [
@@ -592,6 +595,12 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
 
 def _format_known_issue(result: ScriptRun) -> list[str]:
     return [f"known:   {issue}"] if (issue := result.known_issue) else []
+
+
+def _format_shutdown_warning(run: ScriptRun) -> list[str]:
+    if run.failures or not run.overlapping_shutdowns:
+        return []
+    return [f"warning: {describe_overlapping_shutdowns(run.overlapping_shutdowns)}"]
 
 
 def _format_advice(runs: Sequence[ScriptRun]) -> list[str]:

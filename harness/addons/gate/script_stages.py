@@ -473,6 +473,7 @@ class _ScriptRunner:
             else self.first.way,
             bash_check=self._bash_check,
             unmatched_hosts=self.first.unmatched_hosts,
+            overlapping_shutdowns=self.first.overlapping_shutdowns,
         )
 
     def _may_leave_incomplete(self, case: Case) -> bool:

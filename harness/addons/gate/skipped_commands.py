@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from harness.addons.gate.gaps import explain_gaps, list_command_gaps
+from harness.addons.gate.gaps import advise_without_stub, describe_unsupported, explain_gaps, list_command_gaps
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.execution.script_run import ScriptRun
 from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.errors import BadInput, ExitCode
 from harness.util.quoting import clean
-
-_WITHOUT_STUB = "remove these lines to get a verdict on the rest, or test them on a disposable cluster"
 
 
 class OnlySkippedChanges(BadInput):
@@ -34,11 +32,12 @@ def has_only_skipped_changes(run: ScriptRun) -> bool:
 
 
 def format_skipped_commands(name: str, commands: Iterable[UnsupportedCommand]) -> list[str]:
-    """Return one line with the location of each of the ``commands`` of the script ``name``."""
-    return [
-        clean(f"SKIPPED: {command.file or name}:{command.line or '?'}: not supported by the lab: {command.what}")
+    """Return one line with the location of each of the ``commands`` of the script ``name``, without repetitions."""
+    lines = (
+        clean(f"SKIPPED: {command.file or name}:{command.line or '?'}: {describe_unsupported(command)}")
         for command in commands
-    ]
+    )
+    return list(dict.fromkeys(lines))
 
 
 def advise_on_skipped_commands(runs: Iterable[ScriptRun]) -> str:
@@ -46,4 +45,5 @@ def advise_on_skipped_commands(runs: Iterable[ScriptRun]) -> str:
     affected = [run for run in runs if run.skipped_commands]
     if not affected:
         return ""
-    return suggest_stubs(name for run in affected for name in run.missing_programs) or _WITHOUT_STUB
+    advice = suggest_stubs(name for run in affected for name in run.missing_programs)
+    return advice or advise_without_stub(command for run in affected for command in run.skipped_commands)

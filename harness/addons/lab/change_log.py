@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 
 from fake_kube.api_errors import Refusal
@@ -41,8 +41,8 @@ class ChangeLog:
         self._call_counts, self._change_count = Counter[str](), 0
         self.fails_next_call = False
         self.failed_calls = 0
-        self.missing_programs: dict[str, None] = {}
-        """The programs that the script called, but that the lab could not run."""
+        self.missing_programs: defaultdict[str, set[str]] = defaultdict(set)
+        """The programs that the script called, but that the lab could not run, with the arguments of each call."""
         self.notes: dict[str, None] = {}
         """Remarks about the run that do not affect its verdict, such as a skipped Ansible play."""
         self.unmatched_hosts: dict[str, None] = {}

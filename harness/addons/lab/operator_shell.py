@@ -130,7 +130,7 @@ class OperatorShell(ShellHooks):
         if call.name == "lacking" and self._in_program:  # The lab's own scripts call this to refuse a command.
             raise Unknown(f"{shlex.join(call.words)}: not supported by the lab")
         if program is None:
-            self.changes.missing_programs[call.name] = None
+            self.changes.missing_programs[call.name].add(" ".join(call.words))
             raise Unknown(f"{call.name}: program not available in the built-in shell")
         started_at = self.cluster.now()
         code = await program(call)

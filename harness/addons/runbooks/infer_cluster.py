@@ -441,7 +441,8 @@ def _assign_names(
     if target_name:
         names[address] = target_name
     # If all names are from the example cluster of the Kube-OVN documentation, take the missing names from it too.
-    if {*names.values(), *named} <= set(_EXAMPLE_NODES_BY_ADDRESS.values()):
+    is_example = {*names.values(), *named} <= set(_EXAMPLE_NODES_BY_ADDRESS.values())
+    if is_example:
         others = {at: name for at, name in _EXAMPLE_NODES_BY_ADDRESS.items() if name not in (*names.values(), *named)}
         names = {**{at: others[at] for at in (*members, address) if at in others}, **names}
     unused = [member for member in members if member not in names and member != address]
@@ -450,6 +451,10 @@ def _assign_names(
         if name not in assigned:
             names[unused.pop(0) if unused else next(others_free)] = name
             assigned.add(name)
+    if is_example:
+        # The target may have taken the name of another example node, which then needs one of the remaining names.
+        free_names = (name for name in _EXAMPLE_NODES_BY_ADDRESS.values() if name not in assigned)
+        names |= zip((at for at in unused if at in _EXAMPLE_NODES_BY_ADDRESS), free_names, strict=False)
     return names
 
 

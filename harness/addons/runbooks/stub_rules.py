@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import posixpath
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from enum import Enum, auto
 from pathlib import Path
 
 from harness.addons.cmdline import detect
@@ -15,12 +16,22 @@ from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS, WRAPPER_PRO
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.stubs import Stub, get_stubs
 from harness.addons.runbooks.formats.source_file import find_called_files, read_script
-from harness.addons.runbooks.unreached import find_changing_commands
+from harness.addons.runbooks.unreached import find_changing_commands, find_effects
 from harness.errors import BadInput
+from harness.util.phrases import join_names
+from harness.util.tagged_text import has_tag, tag
 
 _NAME = re.compile(r"\w[\w.+-]{0,99}", re.ASCII)
 _CLUSTER_TOOL = re.compile(r"kubectl-.*|ovnswap|ovsdb-.*|ov[sn]-\w*ctl|k|dd|shred|ip|init|helmfile|tofu")
-_RUNS_COMMANDS = re.compile(r"python[\d.]*|perl|ruby|node|[kz]sh|make|su|doas|watch|parallel|nsenter|chroot|busybox")
+_RUNS_COMMANDS = re.compile(r"python[\d.]*|perl|ruby|node|[kz]sh|make|watch|parallel|busybox")
+_LAUNCHERS = (
+    *("anacron", "at", "batch", "crontab", "systemd-run"),
+    *("daemonize", "dtach", "screen", "start-stop-daemon", "tmux"),
+    *("chroot", "chrt", "ionice", "nsenter", "systemd-inhibit", "taskset", "unshare"),
+    *("doas", "pkexec", "run0", "runuser", "setpriv", "sg", "su"),
+    *("clush", "parallel-ssh", "pdsh", "pssh", "sshpass"),
+)
+"""Programs that run a command later, in the background, in another environment, as another user or on other hosts."""
 _SHELL_BUILTINS = (
     "declare",
     "export",
@@ -37,6 +48,13 @@ _SHELL_BUILTINS = (
 _SANDBOX_HELPERS = ("lacking", "limited_kubectl", "long_sleep", "long_ssh")
 
 
+class _ProgramUse(Enum):
+    """A tag on the name of a missing program."""
+
+    RECEIVES_CHANGE = auto()
+    """Its arguments contain a command that changes the cluster, so it probably runs that command."""
+
+
 def parse_stubs(values: Iterable[str]) -> tuple[Stub, ...]:
     """Parse the values of ``--stub``, and return the stubs by name. Raise :class:`BadInput` for an invalid value."""
     stubs: dict[str, Stub] = {}
@@ -50,9 +68,10 @@ def parse_stubs(values: Iterable[str]) -> tuple[Stub, ...]:
                 todo="for example: --stub amtool=silence-1",
             )
         if reason := _explain_refusal(name):
-            raise BadInput(
-                f"cannot stub {name}", why=reason, todo="stub only programs that the cluster does not notice"
-            )
+            todo = "stub only programs that the cluster does not notice"
+            if name in _LAUNCHERS:
+                todo = _advise_on_launchers([name])
+            raise BadInput(f"cannot stub {name}", why=reason, todo=todo)
         if stubs.setdefault(name, Stub(name, output)).output != output:
             raise BadInput(f"--stub {name} has two different outputs", todo="remove one of them")
     return tuple(stubs[name] for name in sorted(stubs))
@@ -62,7 +81,7 @@ def _explain_refusal(name: str) -> str:
     """Return why the program ``name`` cannot be stubbed, or "" if it can."""
     if name == "curl":  # Scripts use it for alerts and chat messages.
         return ""
-    if name in WRAPPER_PROGRAMS or _RUNS_COMMANDS.fullmatch(name):
+    if name in (*WRAPPER_PROGRAMS, *_LAUNCHERS) or _RUNS_COMMANDS.fullmatch(name):
         return "it runs other commands, which may change the cluster"
     if name in (*standard_programs(asyncio.sleep, "", str), *_SHELL_BUILTINS, *_SANDBOX_HELPERS):
         return "the lab provides it"
@@ -88,9 +107,36 @@ def check_stubbed_files(path: Path, stubs: Sequence[Stub]) -> None:
             )
 
 
+def list_missing_programs(arguments_by_program: Mapping[str, Iterable[str]]) -> tuple[str, ...]:
+    """Return the names of the programs for :func:`suggest_stubs`, given the arguments of each of their calls."""
+    return tuple(
+        tag(name, _ProgramUse.RECEIVES_CHANGE) if any(map(find_effects, calls)) else name
+        for name, calls in arguments_by_program.items()
+    )
+
+
+def _advise_on_launchers(names: Iterable[str]) -> str:
+    return (
+        f"to test the command, run it directly, without {join_names(map(repr, names))} (for example: ssh NODE COMMAND)"
+    )
+
+
 def suggest_stubs(programs: Iterable[str]) -> str:
-    """Return advice to stub the missing ``programs``, or "" if none of them can be stubbed."""
-    names = {posixpath.basename(program) for program in programs} - {stub.name for stub in get_stubs()}
+    """Return advice on the missing ``programs``, or "" if there is none.
+
+    A stub for a program that runs another command would hide that command, so the advice is to run it directly.
+    """
+    names, launchers = set[str](), set[str]()
+    for program in programs:
+        name = posixpath.basename(program)
+        may_run_change = has_tag(program, _ProgramUse.RECEIVES_CHANGE) and not _explain_refusal(name)
+        if name in _LAUNCHERS or may_run_change:
+            launchers.add(name)
+        else:
+            names.add(name)
+    if launchers:
+        return _advise_on_launchers(sorted(launchers))
+    names -= {stub.name for stub in get_stubs()}
     options = [f"--stub {name}" for name in sorted(names) if _NAME.fullmatch(name) and not _explain_refusal(name)]
     if not options:
         return ""

@@ -145,3 +145,4 @@ def test_job_that_powers_off_node_is_inconclusive(tmp_path: Path, command: list[
     assert "upkeep.sh:2" in text
     assert "job/upkeep-job can act on its node" in text
     assert "run it with ssh" in text
+    assert "remove these lines" not in text

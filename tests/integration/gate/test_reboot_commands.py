@@ -45,6 +45,32 @@ def test_staggered_shutdowns_pass(tmp_path: Path) -> None:
     assert (result.failures, result.stopped_nodes, result.has_stopped_machine) == ((), (THIRD, SECOND), True)
 
 
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("rehearse", "--as-is", "--no-faults"),
+        pytest.param(("gate", "--runs", "1", "--jobs", "1", "--replays", "0"), marks=pytest.mark.slow),
+    ],
+)
+@pytest.mark.parametrize(("pause", "has_warning"), [(1, True), (300, False)])
+def test_pass_warns_only_if_shutdowns_are_pending_together(
+    tmp_path: Path, command: tuple[str, ...], pause: int, has_warning: bool
+) -> None:
+    first = f"ovnswap apply stop {THIRD} --hold 1m", f"ssh {THIRD} shutdown -r +3", f"sleep {pause}"
+    second = f"ovnswap apply stop {SECOND} --wait 9m", f"ssh {SECOND} shutdown -r +6"
+    (tmp_path / "job.sh").write_text("\n".join(["set -e", *first, *second, ""]))
+    result = ovnswap(*command, str(tmp_path / "job.sh"))
+    assert result.exit_code == ExitCode.OK, result.output
+    assert ("shutdowns" in result.stdout) is has_warning, result.output
+
+
+def test_pending_shutdown_of_non_member_does_not_overlap(tmp_path: Path) -> None:
+    spec = ClusterSpec(spares=1, versions=V1_16_2)
+    (tmp_path / "job.sh").write_text(f"ssh {spec.node_names()[3]} shutdown -r\nssh {SECOND} shutdown -r\n")
+    result = run_script(tmp_path / "job.sh", spec)
+    assert (result.code, result.overlapping_shutdowns) == (0, ())
+
+
 def test_cancelled_shutdown_passes(tmp_path: Path) -> None:
     result = run(tmp_path, f"ssh {SECOND} shutdown -r", f"ssh {THIRD} shutdown -r", f"ssh {THIRD} shutdown -c")
     assert (result.failures, result.stopped_nodes) == ((), (SECOND,))

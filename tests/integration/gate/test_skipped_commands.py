@@ -10,6 +10,8 @@ from xml.etree import ElementTree
 import pytest
 
 from harness.addons.gate.baselines.approvals import APPROVALS_FILE
+from harness.addons.runbooks.execution.program import infer_program_cluster
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import PAGE, ovnswap
 from tests.support.gate_programs import in_a_sandbox
@@ -118,3 +120,38 @@ def test_practice_lab_is_inconclusive_only_after_skipped_change(remote: str, ver
     assert result.exit_code == (ExitCode.OK if verdict == "done" else ExitCode.INCONCLUSIVE), result.output
     assert labeled(result.stderr, verdict)
     assert remote in Path("lab.html").read_text()
+
+
+@pytest.mark.parametrize("command", [SINGLE_RUN, pytest.param((*SINGLE_RUN, "--use-sandbox"), marks=in_a_sandbox)])
+@pytest.mark.parametrize(
+    ("line", "suggests_stub"),
+    [
+        (f"ssh {NODE} 'echo poweroff | batch'", False),
+        (f"ssh {NODE} defer-job --in 5m systemctl poweroff", False),
+        (f"ssh {NODE} defer-job --in 5m logrotate", True),
+    ],
+)
+def test_stub_is_not_suggested_if_it_hides_command(command: tuple[str, ...], line: str, suggests_stub: bool) -> None:
+    write_script(CORDON, line, UNCORDON)
+    result = ovnswap(*command)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert ("--stub" in result.stdout, "run it directly" in result.stdout) == (suggests_stub, not suggests_stub)
+
+
+def test_skipped_command_in_loop_is_listed_once() -> None:
+    write_script(f"for n in kube-ovn-control-plane {NODE}; do ssh $n zypper patch; done")
+    lines = [line for line in ovnswap(*SINGLE_RUN).stdout.splitlines() if line.startswith("SKIPPED")]
+    assert lines == ["SKIPPED: job.sh:2: not supported by the lab: zypper patch: program not available"]
+
+
+@pytest.mark.parametrize("command", [SINGLE_RUN, GATE])
+def test_skipped_line_says_not_supported_once(command: tuple[str, ...]) -> None:
+    write_script(CORDON, f"ssh {NODE} ovs-vsctl emer-reset", f"ssh {NODE} reboot --dry-run", UNCORDON)
+    lines = [line for line in ovnswap(*command).stdout.splitlines() if re.match(r"(SKIPPED: )?job.sh:\d", line)]
+    assert [line.count("not supported by the lab") for line in lines] == [1, 1]
+
+
+def test_lab_keeps_example_names_if_script_names_only_first_node() -> None:
+    write_script("set -e", "ovnswap check stop kube-ovn-control-plane", "ssh kube-ovn-control-plane reboot")
+    spec = infer_program_cluster(Path("job.sh"), ClusterSpec())
+    assert set(spec.node_names()[: spec.members]) == set(ClusterSpec().node_names()[:3])

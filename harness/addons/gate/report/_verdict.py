@@ -10,6 +10,7 @@ from harness.addons.gate._untested_releases import describe_versions, name_versi
 from harness.addons.gate.report._pull_request import count_fault_free_failures, describe_accepted_failures
 from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
 from harness.addons.gate.result import INCONCLUSIVE, PASSED, GateResult
+from harness.addons.lab.nodes.power import describe_overlapping_shutdowns
 from harness.addons.runbooks.lint import WARNING
 from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.addons.runbooks.unreached import advise_matching_hosts
@@ -132,6 +133,8 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
 
 
 def _list_warnings(result: GateResult) -> Iterator[Remark]:
+    if result.overlapping_shutdowns:
+        yield Remark("warning", describe_overlapping_shutdowns(result.overlapping_shutdowns), "overlapping shutdowns")
     stall = max(result.metrics.stall_seconds.values(), default=0.0)
     yield from list_disruptions(stall, result.metrics.skipped_handovers)
     rules = [finding.rule for finding in result.findings if finding.level == WARNING or finding.rule == NOT_REACHED]

@@ -21,6 +21,7 @@ from harness.addons.gate.cases.selection import ALL_CASES
 from harness.addons.gate.cluster_matrix import ClusterVariant
 from harness.addons.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.addons.gate.config import CONFIG_FILE
+from harness.addons.gate.gaps import advise_without_stub, describe_unsupported
 from harness.addons.gate.report._exposure import format_exposures, serialize_exposures
 from harness.addons.gate.report._pull_request import (
     count_failed_runs,
@@ -299,14 +300,14 @@ def format_other_releases(result: GateResult) -> Iterator[str]:
 
 def _unsupported_lines(result: GateResult) -> Iterator[str]:
     for refused in result.refused:
-        yield f"{format_location(result, refused.line, refused.file)}: not supported by the lab: {clean(refused.what)}"
+        yield f"{format_location(result, refused.line, refused.file)}: {clean(describe_unsupported(refused))}"
 
 
 def _advise_on_unsupported(result: GateResult) -> Iterator[str]:
     if result.refused and result.stub_advice:
         yield f"next: {result.stub_advice}"
     elif result.refused and result.verdict == INCONCLUSIVE:
-        yield "next: remove these lines to get a verdict on the rest, or test them on a disposable cluster"
+        yield f"next: {advise_without_stub(result.refused)}"
 
 
 def _long_stall_lines(result: GateResult) -> Iterator[str]:

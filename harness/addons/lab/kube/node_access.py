@@ -9,8 +9,10 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
+from enum import Enum, auto
 
 from fake_kube.objects import Object
+from harness.util.tagged_text import tag
 
 _POD_SPEC_PATHS = {
     "Pod": ("spec",),
@@ -44,6 +46,12 @@ _KUBE_OVN_STATEMENT = re.compile(
 """The commands of Kube-OVN's own containers and probes, and those of its init container ``hostpath-init``."""
 
 
+class SkippedWorkload(Enum):
+    """The tag of the message about a workload that the lab does not simulate."""
+
+    ACTS_ON_NODE = auto()
+
+
 def describe_node_access(item: Object, previous: Object | None = None) -> str:
     """Return why the object ``item`` cannot be simulated, or "" if it runs no unknown command with access to a node.
 
@@ -52,9 +60,10 @@ def describe_node_access(item: Object, previous: Object | None = None) -> str:
     known = [*_find_node_commands(previous)] if previous is not None else []
     for container, access, command in _find_node_commands(item):
         if (container, access, command) not in known:
-            return (
+            return tag(
                 f"{item['kind'].lower()}/{item['metadata']['name']} can act on its node (container {container} "
-                f"{access}), but the lab does not run pod commands; to test the command, run it with ssh"
+                f"{access}), but the lab does not run pod commands; to test the command, run it with ssh",
+                SkippedWorkload.ACTS_ON_NODE,
             )
     return ""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence, Set
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
@@ -27,6 +27,14 @@ class PendingShutdown:
     earlier_faults: int
 
 
+def describe_overlapping_shutdowns(nodes: Sequence[str]) -> str:
+    """Return the warning for a script that passed although ``nodes`` had pending shutdowns at the same time."""
+    return (
+        f"{len(nodes)} members had pending shutdowns at the same time; a reboot that takes longer than the lab's "
+        f"{REBOOT_DURATION:g} s can cause quorum loss, so use shutdown -r now"
+    )
+
+
 class NodePower:
     """The power switches of all nodes. Like systemd-logind, each node keeps at most one pending shutdown.
 
@@ -37,6 +45,7 @@ class NodePower:
         self.watch_shutdown: Callable[[PendingShutdown], AbstractContextManager[object]] = nullcontext
         self._cluster = cluster
         self._scheduled: dict[str, PendingShutdown] = {}
+        self._pending_sets: set[frozenset[str]] = set()
 
     def stop(self, node: str, *, reboots: bool) -> None:
         """Power off ``node`` immediately. If ``reboots`` is set, power it on after :data:`REBOOT_DURATION` seconds."""
@@ -51,6 +60,7 @@ class NodePower:
         with cluster.guard():
             self._scheduled[node] = shutdown
             cluster.kube.clock.call_later(delay, partial(self._start_shutdown, shutdown))
+        self._pending_sets.add(frozenset(pending.node for pending in self.list_pending()))
 
     def cancel(self, node: str) -> None:
         self._scheduled.pop(node, None)
@@ -68,6 +78,11 @@ class NodePower:
 
     def list_pending(self) -> list[PendingShutdown]:
         return [shutdown for node in self._scheduled if (shutdown := self.find_pending(node)) is not None]
+
+    def list_overlapping(self, nodes: Set[str]) -> tuple[str, ...]:
+        """Return those of ``nodes`` that have had a pending shutdown at the same time as another one of them."""
+        groups = (pending & nodes for pending in self._pending_sets)
+        return tuple(sorted({node for group in groups if len(group) > 1 for node in group}))
 
     def _start_shutdown(self, shutdown: PendingShutdown) -> None:
         if self.find_pending(shutdown.node) is shutdown:

@@ -19,9 +19,10 @@ from harness.addons.lab.shell.options import parse_options
 from harness.cluster.faults import Fault, FaultKind
 
 _IGNORED_SYSTEMCTL_OPTIONS = (
-    "q|quiet f|force i|ignore-inhibitors check-inhibitors= message= l|full system "
-    "no-ask-password no-block no-pager no-wall"
+    "f|force i|ignore-inhibitors check-inhibitors= message= l|full system no-ask-password no-block no-pager no-wall"
 )
+_SYSTEMCTL_FORMS = "reboot, poweroff, daemon-reload, stop|start|restart|is-active kubelet and restart containerd"
+_INACTIVE_EXIT_CODE = 3
 _CRICTL_CONNECTION_OPTIONS = "r|runtime-endpoint= i|image-endpoint= c|config= t|timeout="
 _CRICTL_FORMS = "ps [-q] [--name NAME], stop ID and rm [-f] ID"
 _NAME_FILTER = re.compile(r"\^?[\w.|-]*\$?")
@@ -41,7 +42,7 @@ def system_programs(cluster: LabCluster, node: str, power: NodePower | None = No
 
 
 async def _run_systemctl(cluster: LabCluster, power: NodePower, node: str, call: ProgramCall) -> int:
-    options, operands = parse_options("systemctl", call.words, "now", ignored=_IGNORED_SYSTEMCTL_OPTIONS)
+    options, operands = parse_options("systemctl", call.words, "now q|quiet", ignored=_IGNORED_SYSTEMCTL_OPTIONS)
     match [word.removesuffix(".service") for word in operands]:
         case ["reboot" | "poweroff" | "halt" as verb]:
             power.stop(node, reboots=verb == "reboot")
@@ -51,8 +52,13 @@ async def _run_systemctl(cluster: LabCluster, power: NodePower, node: str, call:
             _control_kubelet(cluster, node, verb)
         case ["disable" | "enable" as verb, "kubelet"] if "now" in options:
             _control_kubelet(cluster, node, "stop" if verb == "disable" else "start")
+        case ["is-active", "kubelet"]:
+            is_stopped = cluster.kube.is_kubelet_stopped(node)
+            if "q" not in options:
+                call.write("inactive\n" if is_stopped else "active\n")
+            return _INACTIVE_EXIT_CODE if is_stopped else 0
         case _:
-            raise decline("systemctl", call, "reboot, poweroff, stop|start|restart kubelet and restart containerd")
+            raise decline("systemctl", call, _SYSTEMCTL_FORMS)
     return 0
 
 

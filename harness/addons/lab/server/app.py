@@ -205,8 +205,8 @@ class ApiServer(ChangeLog):
                     self.notes[f"skipped the play for '{args[0]}', which matches no host"] = None
                 elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
-            if verb == "lacking":
-                self.missing_programs |= dict.fromkeys(strip_wrappers(args)[:1])
+            if verb == "lacking" and (argv := strip_wrappers(args)):
+                self.missing_programs[argv[0]].add(" ".join(argv[1:]))
             if verb in ("lacking", "unsupported"):
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
             if verb == "pause":

@@ -8,6 +8,7 @@ class MissingProgram:
     """The tag of an unsupported command whose program does not exist on the lab's nodes or in its containers."""
 
     name: str
+    arguments: str = ""
 
 
 class Unknown(Exception):

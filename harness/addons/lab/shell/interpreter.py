@@ -179,7 +179,7 @@ class ShellHooks:
 
 def describe_missing_program(argv: Sequence[str]) -> str:
     """Return the description of a command whose program a node or container does not have."""
-    return tag(f"{' '.join(argv)} in a container", MissingProgram(argv[0]))
+    return tag(f"{' '.join(argv)}: program not available", MissingProgram(argv[0], " ".join(argv[1:])))
 
 
 def _child_by_field(node: Node, name: str) -> Node:

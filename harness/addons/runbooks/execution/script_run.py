@@ -46,8 +46,8 @@ from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.addons.runbooks.formats.member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.source_file import decode_placeholders, rewrite_script_paths
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
-from harness.addons.runbooks.stub_rules import suggest_stubs
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.addons.runbooks.stub_rules import list_missing_programs, suggest_stubs
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
@@ -201,6 +201,8 @@ class ScriptRun:
     """All cluster commands and sleeps in order, including repetitions. Empty if a fault was injected."""
     unmatched_hosts: tuple[str, ...] = ()
     """The host patterns of the Ansible plays that were skipped because they match no host."""
+    overlapping_shutdowns: tuple[str, ...] = ()
+    """The members that had a pending shutdown at the same time as another member."""
 
     @property
     def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:
@@ -552,7 +554,7 @@ def run_script(
             except Unknown as unknown:
                 why = f"line {player.line}: {_format_command(str(unknown))}"
                 player.containers.record_unsupported(str(unknown), player.line)
-                advice = suggest_stubs(changes.missing_programs)
+                advice = suggest_stubs(list_missing_programs(changes.missing_programs))
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
@@ -788,7 +790,7 @@ class _RunSupervisor:
         harmful = [request for request in missing if find_tag(request.what, KnownHarm)]
         missing = [request for request in missing if request not in harmful]
         refused, misled = [], math.inf
-        missing_programs = dict(change_log.missing_programs)
+        missing_programs = {name: set(arguments) for name, arguments in change_log.missing_programs.items()}
         # If the lab could not install a database file, the state of the databases says nothing about the script.
         skipped_copies = [
             request
@@ -808,7 +810,7 @@ class _RunSupervisor:
             if decides or unsupported.changes:
                 misled = min(misled, request.at)
                 if missing_program := find_tag(request.what, MissingProgram):
-                    missing_programs[missing_program.name] = None
+                    missing_programs.setdefault(missing_program.name, set()).add(missing_program.arguments)
         # After an unsupported command, such as `helm get values`, an upgrade may lack values that it has in production.
         harmful = [program.to_display_location(request) for request in harmful if request.at < misled]
         # A script that restores database files must stop the servers, so a loss of quorum is expected.
@@ -821,6 +823,7 @@ class _RunSupervisor:
             (name, line) for line, file in frames if (name := program.find_file_name(file or "")) is not None
         )
         leaderless = tuple(str(database) for database in DATABASES if rebuilds or first.leader(database) is None)
+        members = {pod.node for pod in first.pods_of(CENTRAL) if pod.node}
         return ScriptRun(
             *(code, output, changes, practice_result, bool(hits), code is None and self._stopped(), first, leaderless),
             *(
@@ -841,7 +844,8 @@ class _RunSupervisor:
             unknown_objects=objects.list_unknown_objects(),
             stopped_nodes=tuple(self._actions.stopped_nodes),
             has_failed_call=change_log.failed_calls > 0,
-            missing_programs=tuple(missing_programs),
+            missing_programs=list_missing_programs(missing_programs),
+            overlapping_shutdowns=change_log.power.list_overlapping(members),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             commands=list_executed_commands(change_log.history or (), program, self._observer),

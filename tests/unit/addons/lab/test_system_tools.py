@@ -109,3 +109,11 @@ def test_crictl_removes_running_container_only_with_force(lab: Lab) -> None:
     selected = "$(crictl -r unix:///run/crio.sock ps --quiet --state Running --name '^ovn-central$')"
     assert (lab.run(f"crictl rm {selected}")[0], container.has_exited) == (1, False)
     assert (lab.run(f"crictl rm --force {selected}")[0], container.has_exited) == (0, True)
+
+
+def test_is_active_reports_state_of_kubelet(lab: Lab) -> None:
+    assert lab.run("systemctl is-active kubelet.service") == (0, "active\n")
+    assert lab.run("systemctl stop kubelet; systemctl is-active kubelet") == (3, "inactive\n")
+    assert lab.run("systemctl is-active --quiet kubelet") == (3, "")
+    assert lab.run("systemctl start kubelet; systemctl -q is-active kubelet") == (0, "")
+    assert not lab.containers.unknown
