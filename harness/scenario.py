@@ -33,7 +33,7 @@ from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
 from harness.errors import BadInput
 from harness.executor import LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
-from harness.invariants import CATALOGUE, Invariant, Violation
+from harness.invariants import CATALOGUE, RAFT, Invariant, Violation
 from harness.lab import Lab
 from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
@@ -178,7 +178,7 @@ def exempted_violations(outcome: Outcome) -> list[Violation]:
     """
     if outcome.result.plan.procedure != ProcedureName.DOCUMENTED:
         return []
-    excused_ids = {invariant.id for invariant in CATALOGUE if not invariant.id.startswith("S")}
+    excused_ids = {invariant.id for invariant in CATALOGUE if invariant not in RAFT}
     return [violation for violation in outcome.monitor.violations if violation.invariant in excused_ids]
 
 

@@ -10,7 +10,7 @@ Start with ``base.py``, which lists the events that a property can observe, then
 from collections.abc import Iterable
 
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import EndState, Grade, Invariant, Violation
+from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.liveness import LIVENESS_PROPERTIES, Converged, MembershipChangesFinish
 from harness.invariants.monitor import Monitor
 from harness.invariants.procedure import (
@@ -54,6 +54,7 @@ __all__ = [
     "RAFT",
     "SAFETY",
     "VALIDITY_PROPERTIES",
+    "Damage",
     "ElectionSafety",
     "EndState",
     "Ending",

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from enum import Enum
+from enum import Enum, IntEnum
 from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
@@ -54,6 +54,16 @@ class EndState:
     port_probes: tuple[PortProbe, ...] = field(default=(), kw_only=True)
 
 
+class Damage(IntEnum):
+    """The effect of a violation on the cluster, with the worst first."""
+
+    DATA = 0
+    """Rows were lost, or one of Raft's guarantees no longer holds."""
+    QUORUM = 1
+    RISK = 2
+    """A rule was broken, but that alone did no harm."""
+
+
 @dataclass(frozen=True, slots=True)
 class Violation:
     """A violated property's ID and a description, with the database and the time on the executor's clock if known."""
@@ -62,6 +72,8 @@ class Violation:
     text: str
     database: Database | None = None
     at: float | None = None
+    damage: Damage | None = field(default=None, kw_only=True, compare=False, repr=False)
+    """The damage that the property declares. If it is None, the built-in property with this ID determines it."""
 
     def __str__(self) -> str:
         """Format the violation. The message has this object as a tag, so that no caller has to parse it."""
@@ -113,6 +125,10 @@ class Invariant:
     grade: ClassVar[Grade] = Grade.SAFETY
     end_grade: ClassVar[Grade | None] = None
     """The severity of violations in the end state, if it differs from ``grade``."""
+    damage: ClassVar[Damage] = Damage.RISK
+    """The effect of a violation on the cluster. Reports start with the violation that did the worst damage."""
+    reports_lost_writes: ClassVar[bool] = False
+    """Whether a violation means a lost committed entry or row, or a second cluster, whose writes cannot be merged."""
     describes_effects: ClassVar[bool] = False
     """Whether the messages of :meth:`on_act` say that a change was made, which is false if it is then rejected."""
 
@@ -133,7 +149,7 @@ class Invariant:
         key = once or text
         if key not in self._reported_keys:
             self._reported_keys.add(key)
-            self._on_violation(Violation(self.id, text, database, self.context.at))
+            self._on_violation(Violation(self.id, text, database, self.context.at, damage=self.damage))
 
     def allow_repeat(self, key: str) -> None:
         """Forget that the violation with the key ``key`` was reported, so that a later one is not a duplicate."""

@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-from enum import IntEnum
+from harness.invariants import CATALOGUE
+from harness.invariants.base import Damage as Damage  # noqa: PLC0414
+from harness.invariants.base import Violation, find_invariant_id
+from harness.util.tagged_text import find_tag
 
-from harness.invariants.base import find_invariant_id
-
-
-class Damage(IntEnum):
-    """What a violation means for the cluster, with the worst first."""
-
-    DATA = 0
-    """Rows were lost, or one of Raft's guarantees no longer holds."""
-    QUORUM = 1
-    RISK = 2
-    """A rule was broken, but that alone did no harm."""
+_DAMAGE_BY_ID = {invariant.id: invariant.damage for invariant in CATALOGUE}
 
 
 def rate_damage(reason: str) -> Damage:
-    """Return the damage that the violation message ``reason`` reports."""
-    invariant = find_invariant_id(reason) or ""
-    if invariant == "P14" or (invariant.startswith("S") and invariant != "S11"):
-        return Damage.DATA
-    return Damage.QUORUM if invariant in ("P1", "P2") else Damage.RISK
+    """Return the damage that the property declares whose violation the message ``reason`` reports."""
+    violation = find_tag(reason, Violation)
+    if violation is not None and violation.damage is not None:
+        return violation.damage
+    # A message that was read from a file has only the ID.
+    return _DAMAGE_BY_ID.get(find_invariant_id(reason) or "", Damage.RISK)

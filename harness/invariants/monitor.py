@@ -12,12 +12,14 @@ from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import EndState, Grade, Invariant, Violation
 from harness.invariants.ghost_state import RAFT_EVENT_KINDS
+from harness.invariants.raft import RAFT
 from harness.invariants.raft_anomalies import AnomalyLog
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import property_id_for_error
 
 Hook = Callable[..., None]
 P = TypeVar("P", bound=Invariant)
+_RAFT_IDS = frozenset(invariant.id for invariant in RAFT)
 
 
 class Monitor:
@@ -46,7 +48,7 @@ class Monitor:
 
     def _record_violation(self, violation: Violation) -> None:
         self.violations.append(violation)
-        if violation.invariant.startswith("S") and violation.database is not None:
+        if violation.invariant in _RAFT_IDS and violation.database is not None:
             self.context.broken_raft.add(violation.database)
 
     def get_property(self, kind: type[P]) -> P:
@@ -120,7 +122,7 @@ class Monitor:
         """
         selected_grades = tuple(grades)
         selected = [prop for prop in self.properties if (prop.end_grade or prop.grade) in selected_grades]
-        violations = [Violation(prop.id, text) for prop in selected for text in prop.at_end(end)]
+        violations = [Violation(prop.id, text, damage=prop.damage) for prop in selected for text in prop.at_end(end)]
         if Grade.SAFETY in selected_grades:
             violations += [
                 Violation(property_id_for_error(text), f"{db}: {text}", db) for db, text in end.tool.items() if text

@@ -9,7 +9,7 @@ from harness.cluster.failure_templates import LOST_ROWS, READ_REGRESSION
 from harness.cluster.health import majority
 from harness.cluster.runs.symptom import with_symptom
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.base import Damage, EndState, Grade, Invariant
 from harness.invariants.ghost_state import ServerHistory
 
 
@@ -19,6 +19,7 @@ class ElectionSafety(Invariant):
     id = "S1"
     statement = "Each term of a cluster has at most one leader."
     source = "Raft, figure 3.2 (Election Safety); ovsdb-tool check-cluster"
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._first_leaders: dict[tuple[Database, str | None, int], str] = {}
@@ -52,6 +53,7 @@ class OneVote(Invariant):
     id = "S2"
     statement = "A server votes for at most one candidate per term, even across restarts."
     source = "Raft, figure 3.2 (RequestVote); ovsdb-tool check-cluster (RAFT_REC_VOTE)"
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._first_votes: dict[tuple[Database, str, int], str] = {}
@@ -92,6 +94,7 @@ class LogMatching(Invariant):
         "Terms never decrease within a log."
     )
     source = "Raft, figure 3.2 (Log Matching); etcd and CCF: LogMatchingInv; ovsdb-tool check-cluster"
+    damage = Damage.DATA
 
     def on_append(self, server: ServerHistory, index: int, term: int, data: str | None, before: int) -> None:
         known = server.raft.entries[index, term]
@@ -113,6 +116,7 @@ class LeaderAppendOnly(Invariant):
     id = "S4"
     statement = "A server never truncates its log during a term in which it was the leader."
     source = 'Raft, figure 3.2 (Leader Append-Only); check-cluster "truncates log while server is leader"'
+    damage = Damage.DATA
 
     def on_cut(self, server: ServerHistory, index: int, end: int) -> None:
         if server.leads == server.term != 0:
@@ -130,6 +134,8 @@ class LeaderCompleteness(Invariant):
     id = "S5"
     statement = "A leader's log contains every entry that was committed in an earlier term."
     source = "Raft, figure 3.2 (Leader Completeness); CCF and etcd: LeaderCompletenessInv"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def on_lead(self, server: ServerHistory, term: int) -> None:
         committed = server.raft.committed
@@ -172,6 +178,8 @@ class StateMachineSafety(Invariant):
         "All servers commit the same entry at each index, and no server truncates an entry that it has committed."
     )
     source = "Raft, figure 3.2 (State Machine Safety); etcd and CCF: LogInv"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def on_conflict(self, server: ServerHistory, index: int, term: int, known: int) -> None:
         text = f"committed entry {index} with term {term}, but another server committed term {known}"
@@ -193,6 +201,7 @@ class QuorumLog(Invariant):
     id = "S7"
     statement = "A leader commits an entry only if a majority of its configuration has stored it."
     source = "CCF and etcd: QuorumLogInv, at the moment of commitment"
+    damage = Damage.DATA
 
     def on_commit(self, server: ServerHistory, before: int, index: int) -> None:
         if server.leads != server.term or index <= server.raft.last or not self.context.ordered:
@@ -226,6 +235,7 @@ class UpToDateVote(Invariant):
         "A server votes only for a candidate whose log contains every entry that the voter knows to be committed."
     )
     source = "CCF: MoreUpToDateCorrect, for candidates; Raft 3.6.1"
+    damage = Damage.DATA
 
     def on_vote(self, server: ServerHistory, term: int, vote: str) -> None:
         candidate = self.context.chronicle.replicas.get((server.database, vote))
@@ -254,6 +264,7 @@ class MonotonicTermAndCommit(Invariant):
         "A server's term and commit index never decrease, even across restarts. Its log contains its commit index."
     )
     source = 'Raft, figure 3.2; CCF: MonotonicTermProp; check-cluster "regresses commit index"'
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._terms: dict[tuple[Database, str], int] = {}
@@ -306,6 +317,7 @@ class OnePendingConfiguration(Invariant):
     id = "S10"
     statement = "A leader appends a new configuration only after the previous one is committed."
     source = "Raft 4.1; raft.c, raft_has_uncommitted_configuration"
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._awaiting_commit: dict[tuple[Database, str], tuple[int, int]] = {}
@@ -360,6 +372,7 @@ class QuorumOverlap(Invariant):
     id = "S12"
     statement = "Every quorum of a leader's configuration overlaps every quorum of the last committed configuration."
     source = "Raft 4.1 (safety of single-server changes)"
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._deferred: dict[tuple[Database, str], Mapping[str, str]] = {}
@@ -410,6 +423,7 @@ class ChangeSize(Invariant):
     id = "S13"
     statement = "Each configuration in a log differs from the previous one by exactly one server."
     source = "Raft 4.1 (single-server changes)"
+    damage = Damage.DATA
 
     def on_configure(
         self, server: ServerHistory, index: int, servers: Mapping[str, str], before: Mapping[str, str]
@@ -431,6 +445,7 @@ class FreshIds(Invariant):
     id = "S14"
     statement = "A server ID is never added again after its removal is committed."
     source = 'ovsdb(7): "Once a server leaves a cluster, it may never rejoin it"'
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._configured: dict[str | None, frozenset[tuple[str, str]]] = {}
@@ -471,6 +486,8 @@ class OneClusterId(Invariant):
         "All servers that have joined a database have the same cluster ID, and no server changes its cluster ID."
     )
     source = "ovsdb(7) on clustered databases; check-cluster"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def begin(self) -> None:
         self._bootstrapped: set[Database] = set()
@@ -528,6 +545,7 @@ class OneBootstrap(Invariant):
     id = "S16"
     statement = "A database is bootstrapped again only after all of its servers have stopped."
     source = "ovsdb(7), recovering from permanent loss of a quorum, step 1"
+    damage = Damage.DATA
 
     def begin(self) -> None:
         self._bootstrapped: set[Database] = set()
@@ -575,6 +593,8 @@ class NoLostWrite(Invariant):
     id = "S17"
     statement = "Every caught-up member of nb and sb serves every acknowledged row."
     source = "ovsdb(7) on durability"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def begin(self) -> None:
         self._staged_backups: set[object] = set()
@@ -634,6 +654,8 @@ class MonotonicReads(Invariant):
         "A client that rejects servers behind its last seen index always sees the rows that it has already read."
     )
     source = "ovsdb(7) on consistency; ovsdb-server(5), _Server.Database.index"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def at_end(self, end: EndState) -> Iterable[str]:
         regressions = end.history.regressions if end.history is not None else ()
@@ -660,6 +682,7 @@ class IndependentDatabases(Invariant):
     statement = "When a procedure reports success, the servers of both nb and sb confirm the membership change."
     source = "Kube-OVN documentation, Replace ovn-central Node (two databases, two kicks)"
     grade = Grade.ORDER
+    damage = Damage.DATA
 
     def on_ending(self, ending: Ending) -> None:
         if ending.how != "done":

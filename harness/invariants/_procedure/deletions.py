@@ -9,7 +9,7 @@ from harness.cluster.addresses import host_of
 from harness.cluster.problem_tags import ProblemKind, SetBy
 from harness.cluster.runs.symptom import with_symptom
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.base import Damage, EndState, Grade, Invariant
 from harness.util.tagged_text import tag
 
 
@@ -94,6 +94,8 @@ class LastCopy(Invariant):
         "every member serves them."
     )
     source = "ovsdb(7), recovering from permanent loss of a quorum; kube-ovn #5669"
+    damage = Damage.DATA
+    reports_lost_writes = True
 
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
         if not act.is_own or self.context.copies is None:

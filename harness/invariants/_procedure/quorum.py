@@ -19,7 +19,7 @@ from harness.invariants._procedure.effects import (
 )
 from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault
 from harness.invariants.actions import OperatorAction
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.base import Damage, EndState, Grade, Invariant
 from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
 from harness.util.tagged_text import tag
@@ -36,6 +36,7 @@ class QuorumMargin(Invariant):
     statement = "An action stops or removes a server only if the remaining live members form a quorum."
     source = "Raft 4.4; etcd's strict reconfiguration check, which OVSDB lacks"
     end_grade = Grade.ORDER
+    damage = Damage.QUORUM
 
     def begin(self) -> None:
         self._unnoticed = UnnoticedFailures(self.context)
@@ -98,6 +99,7 @@ class WorstMargin(Invariant):
     id = "P2"
     statement = "A majority of each database's members is always running, unless an injected fault caused the outage."
     source = "Raft 4.4"
+    damage = Damage.QUORUM
 
     def begin(self) -> None:
         self.margins: dict[Database, int] = {}

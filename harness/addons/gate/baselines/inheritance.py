@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from harness.addons.gate.comparison import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.cluster.event_tags import Outage
 from harness.cluster.runs.symptom import Symptom
+from harness.invariants import CATALOGUE
 from harness.invariants.base import Violation
 from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -20,7 +21,7 @@ from harness.util.tagged_text import find_tag, has_tag
 
 MAX_DURATION_FACTOR = 1.25
 """The factor by which an inherited outage may grow, in addition to a fixed margin."""
-_LOST_WRITE_PROPERTIES = frozenset({"S5", "S6", "S15", "S17", "S18", "P14"})
+_LOST_WRITE_PROPERTIES = frozenset(invariant.id for invariant in CATALOGUE if invariant.reports_lost_writes)
 """The properties that report a lost committed entry or row, or a second cluster, whose writes cannot be merged."""
 _SUCCESSFUL_ENDS = ("done", "0")
 """The outcome of a plan that finished, and the exit code of a script that did."""
