@@ -182,9 +182,17 @@ class Executor(Protocol):
         """Delete every pod with the label ``app=<app>``, and return their names."""
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
-        """Delete the files ``names`` from the database directory of ``node``.
+        """Clear the database directory of ``node``, so that a server which starts there finds no database.
 
-        Without ``names``, delete all contents, like the ``rm -rf`` in the Kube-OVN documentation.
+        ``sim`` and ``ovsdb`` delete the files ``names``. Without ``names``, they delete all contents, like the
+        ``rm -rf`` in the Kube-OVN documentation.
+
+        A backend with a real Kubernetes cluster deletes nothing. It renames the database and header files of nb and sb
+        as :meth:`set_aside` does, and keeps all other files. It raises :class:`StepFailed` if ``names`` is given.
+
+        ``ClearFiles`` needs the databases to be gone from their original names, and verifies that. It also relies on
+        the renaming, because an operator must be able to restore the files on a real node. Do not expect the directory
+        to be empty, or disk space to be freed.
         """
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:

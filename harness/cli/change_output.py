@@ -14,7 +14,6 @@ from harness.cli.options.run import RunOptions
 from harness.cli.output import ReaderGone, can_redraw, print_message, progress_console, write, write_with_fallback
 from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster import ClusterView
-from harness.cluster.addresses import is_ip
 from harness.errors import BadInput, ExitCode, Interrupted
 from harness.operations.callbacks import Callbacks, Proposal
 from harness.operations.result import ChangeResult, ResultKind
@@ -68,7 +67,7 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
     # A plan that failed its preflight checks needs no confirmation, because the runner rejects it and reports why.
     if yes or plan.refusals:
         return
-    node_names = [target.node for target in (plan.old, plan.new) if target is not None and not is_ip(target.node)]
+    node_names = [target.node for target in (plan.old, plan.new) if target is not None and not target.is_address_only]
     name = next(iter(node_names), plan.target.node)
     connection = executor.api.connection
     if not sys.stdin.isatty():

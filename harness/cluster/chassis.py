@@ -11,16 +11,18 @@ done
 """
 
 
-def lookup_arguments(node: str) -> tuple[str, str, str]:
+def lookup_arguments(node: str, *, has_node_object: bool = False) -> tuple[str, str, str]:
     """Return the column, table and condition that look up the chassis name of ``node``.
 
-    A node name is matched against the hostname, and an IP address against the tunnel endpoint.
+    A node name is matched against the hostname, and an IP address against the tunnel endpoint. If ``node`` has a Node
+    object, it is a name, even if it looks like an address.
     """
-    if is_ip(node):
+    if not has_node_object and is_ip(node):
         return "chassis_name", "Encap", f'ip="{node}"'
     return "name", "Chassis", f'hostname="{node}"'
 
 
-def delete_command(node: str) -> list[str]:
+def delete_command(node: str, *, has_node_object: bool = False) -> list[str]:
     """Return the command that deletes the chassis of ``node`` and prints its name. It needs a local sb server."""
-    return ["sh", "-c", _REMOVE_CHASSIS_SCRIPT, "chassis-del", *lookup_arguments(node)]
+    arguments = lookup_arguments(node, has_node_object=has_node_object)
+    return ["sh", "-c", _REMOVE_CHASSIS_SCRIPT, "chassis-del", *arguments]

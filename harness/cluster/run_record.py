@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
 from typing import Any
 
+from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
@@ -111,6 +112,17 @@ class RunRecord:
     """How far the run, or a run that it continues, has changed the cluster. Older records and ``plan.sh`` lack it."""
     gone_but_ready: tuple[str, ...] = ()
     """The entries of ``gone`` whose nodes were Ready when the run started, so that only their files were given up."""
+    is_named_by_address: bool = False
+    """Whether ``node`` is the name of a Node object although it equals ``node_address``. Older records lack it."""
+
+    @property
+    def is_address_only(self) -> bool:
+        """Whether ``node`` is only the address of a member whose Node object was deleted."""
+        if self.is_named_by_address:
+            return False
+        if self.node_address:
+            return self.node == self.node_address
+        return is_ip(self.node)  # Older records have no field that decides this.
 
     @property
     def progress(self) -> dict[str, Any]:

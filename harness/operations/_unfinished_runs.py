@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
@@ -63,6 +64,8 @@ def classify_without_plan(record: RunRecord, view: ClusterView) -> RunState | No
 
 def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
     """Return ``record`` with the arguments that continue it, now that nodes may have been deleted or have returned."""
+    if record.is_address_only and view.node(record.node) is not None:
+        record = replace(record, is_named_by_address=True)  # Releases before 0.9.0 did not store this field.
     record = without_outdated_copy(with_inferred_address(record, view), view)
     return without_returned_nodes(record, view)
 
@@ -70,7 +73,7 @@ def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
 def resume_advice(record: RunRecord) -> str:
     """Return the commands that resume or roll back an incomplete run."""
     option = procedure_option(find_author(record))
-    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record.node) else ""
+    rollback = f"; to roll back: ovnswap abort --rollback{option}" if can_roll_back(record.verb, record) else ""
     return f"to resume: ovnswap resume{option}{rollback}"
 
 

@@ -12,7 +12,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, health
-from harness.cluster.addresses import is_ip
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.client_ports.problems import find_port_problems
 from harness.cluster.database_copy import with_backups
@@ -374,7 +373,7 @@ def _require_new_node(record: RunRecord, view: ClusterView) -> None:
 
 def _require_old_node(record: RunRecord, view: ClusterView) -> None:
     """Raise :class:`Refused` if the run cannot be rolled back because the node that it removes was deleted."""
-    if (name := find_deleted_old_node(record, view)) and not is_ip(name):
+    if (name := find_deleted_old_node(record, view)) and not record.is_address_only:
         raise Refused(
             f"cannot roll back {record.words}: node {name} was deleted",
             why="the node would have to rejoin as a member",

@@ -50,7 +50,7 @@ SCRIPT_COMMAND = "sh plan.sh"
 
 def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanRequest:
     """Return the request that restores the previous membership. Raise :class:`BadInput` if there is no rollback."""
-    if not can_roll_back(record.verb, record.node):
+    if not can_roll_back(record.verb, record):
         why = "it repairs a database, and does not add or remove a node"
         if record.verb in MEMBERSHIP_VERBS:
             why = f"no node has the address {record.node} anymore"
@@ -173,7 +173,7 @@ def _is_reversible(record: RunRecord, view: ClusterView) -> bool:
     old = view.node(record.node) if record.verb != PlanVerb.ADD and not record.back else None
     if old is not None and not old.ready:
         return False
-    return can_roll_back(record.verb, record.node) and not find_deleted_old_node(record, view)
+    return can_roll_back(record.verb, record) and not find_deleted_old_node(record, view)
 
 
 def _describe_cleanup(record: RunRecord) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import run_record
-from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.run_record import DONE, RunRecord
 from harness.errors import BadInput, ExitCode, Interrupted, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
@@ -118,13 +117,13 @@ def _is_same_change(record: RunRecord, request: PlanRequest) -> bool:
 
 def _was_node_deleted_after_change(locked: LockedCluster, request: PlanRequest) -> bool:
     """Check whether the change is recorded as done and its Node is gone, in which case no plan can be built."""
-    is_done = any(record.state == DONE and _is_same_change(record, request) for record in locked.lock.runs)
-    return is_done and not is_ip(request.node) and locked.executor.view().node(request.node) is None
+    done = [record for record in locked.lock.runs if record.state == DONE and _is_same_change(record, request)]
+    return bool(done) and not done[-1].is_address_only and locked.executor.view().node(request.node) is None
 
 
 def _refuse_after_rollback(request: PlanRequest, runs: tuple[RunRecord, ...]) -> None:
     """Raise :class:`Refused` if the latest run is a rollback of this change, which a retry must not override."""
-    if not runs or not runs[-1].back or not can_roll_back(runs[-1].verb, runs[-1].node):
+    if not runs or not runs[-1].back or not can_roll_back(runs[-1].verb, runs[-1]):
         return
     original = rollback_request(runs[-1])
     if (original.verb, original.node, original.spare) == (request.verb, request.node, request.spare):

@@ -6,7 +6,7 @@ import hashlib
 import json
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeGuard
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, Workload, health
@@ -75,6 +75,20 @@ class Target:
 
     node: str
     address: str
+    is_named_by_address: bool = field(default=False, kw_only=True, compare=False, repr=False)
+    """Whether the node has a Node object whose name equals its address. Plans from before 0.9.0 lack this field."""
+
+    @property
+    def is_address_only(self) -> bool:
+        """Whether ``node`` is only the address of a member whose Node object was deleted."""
+        return self.node == self.address and not self.is_named_by_address
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the stored form. It omits the default, because earlier releases reject unknown fields."""
+        data: dict[str, Any] = {"node": self.node, "address": self.address}
+        if self.is_named_by_address:
+            data["is_named_by_address"] = True
+        return data
 
     def describe_mismatch(self, view: ClusterView) -> str:
         """Describe how the node in ``view`` differs from this target, or return "" if it matches.
@@ -239,8 +253,8 @@ class Plan:
             "kind": "Plan",
             "procedure": self.procedure,
             "verb": self.verb,
-            "old": asdict(self.old) if self.old is not None else None,
-            "new": asdict(self.new) if self.new is not None else None,
+            "old": self.old.as_dict() if self.old is not None else None,
+            "new": self.new.as_dict() if self.new is not None else None,
             "digest": self.digest,
             "order": self.order,
             "notes": list(self.notes),
@@ -445,7 +459,7 @@ def _parse_versions(data: Mapping[str, str]) -> Versions:
 
 
 _CHECK_TEMPLATE = {name: [""] if value == () else value for name, value in Check("", "", "").as_dict().items()}
-_TARGET_TEMPLATE = asdict(Target("", ""))
+_TARGET_TEMPLATE = Target("", "", is_named_by_address=True).as_dict()
 _PLAN_TEMPLATE: dict[str, Any] = dict.fromkeys(("procedure", "verb", "order", "digest"), "")
 _PLAN_TEMPLATE |= {
     "old": _TARGET_TEMPLATE,

@@ -205,10 +205,12 @@ _RECORDED_FIELDS = tuple(
 def record_fields_for_plan(plan: Plan) -> dict[str, Any]:
     """Return the fields of a :class:`RunRecord` that describe the request for ``plan`` and its nodes' addresses."""
     request = PlanRequest.from_plan(plan)
-    addresses = {target.node: target.address for target in (plan.old, plan.new) if target is not None}
+    targets = [target for target in (plan.old, plan.new) if target is not None]
+    addresses = {target.node: target.address for target in targets}
     return request.to_record_fields() | {
         "node_address": addresses.get(request.node, ""),
         "spare_address": addresses.get(request.spare, ""),
+        "is_named_by_address": any(target.is_named_by_address for target in targets if target.node == request.node),
     }
 
 
@@ -303,6 +305,12 @@ def _plan_by_address(request: PlanRequest, view: ClusterView, read_files: FileIn
             f"the address {request.node_address} of {request.node} now belongs to node {successor.name}",
             why=f"continuing would remove the ovn-central label from {successor.name} and rename its database files",
             todo=f"if that is acceptable, run: ovnswap apply {command}",
+        )
+    if view.node(request.node_address) is not None:
+        raise Refused(
+            f"the address {request.node_address} of {request.node} is now the name of another node",
+            why="continuing would remove that node instead",
+            todo="run ovnswap status, and follow its advice",
         )
     return replace(build_plan(by_address, view, read_files), old=Target(request.node, request.node_address))
 

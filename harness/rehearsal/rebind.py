@@ -14,7 +14,7 @@ from typing import Any
 from harness.cluster import ClusterView
 from harness.cluster.addresses import host_of, is_ip
 from harness.errors import BadInput
-from harness.procedures.plan import Plan, Target
+from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import RunCommand, Step, from_dict
 from harness.rehearsal.case import Case
@@ -54,7 +54,10 @@ def match_nodes(plan: Plan, view: ClusterView, old: str, new: str) -> tuple[dict
 def translate(plan: Plan, view: ClusterView, old: str, new: str) -> Plan:
     """Return ``plan`` for the cluster in ``view``, with its nodes mapped by :func:`match_nodes`."""
     names, addresses = match_nodes(plan, view, old, new)
-    targets = [target and Target(names[target.node], addresses[target.address]) for target in (plan.old, plan.new)]
+    targets = [
+        target and replace(target, node=names[target.node], address=addresses[target.address])
+        for target in (plan.old, plan.new)
+    ]
     steps = tuple(translate_step(step.as_dict(), names, addresses) for step in plan.steps)
     exported = tuple(translate_step(step.as_dict(), names, addresses) for step in plan.exported_steps or ())
     exported_steps = exported if plan.exported_steps is not None else None
@@ -98,7 +101,10 @@ def _addresses(plan: Plan) -> list[str]:
     steps = (step for step in (*(plan.exported_steps or ()), *plan.steps) if not isinstance(step, RunCommand))
     values = (value for step in steps for value in step.as_dict().values())
     items = (item for value in values for item in (value if isinstance(value, list) else [value]))
-    return [item for item in items if isinstance(item, str) and host_of(item) == item and is_ip(item)]
+    # A node's name can look like an address without being one.
+    names = {target.node for target in (plan.old, plan.new) if target is not None and target.node != target.address}
+    texts = (item for item in items if isinstance(item, str) and item not in names)
+    return [text for text in texts if host_of(text) == text and is_ip(text)]
 
 
 def translate_step(data: Mapping[str, Any], names: Mapping[str, str], addresses: Mapping[str, str]) -> Step:

@@ -175,7 +175,7 @@ def change_request_sections(
 def format_rollback(plan: Plan) -> list[str]:
     """Return the lines that explain how to undo a run of ``ovnswap apply``, and which step cannot be undone."""
     rollback = "This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."
-    if can_roll_back(plan.verb, plan.target.node):
+    if can_roll_back(plan.verb, plan.target):
         command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
         rollback = f"`{command}` restores the previous membership, regardless of where the run stopped."
     return [rollback, *describe_lasting_effects(plan)]

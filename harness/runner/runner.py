@@ -571,7 +571,7 @@ class Runner:
         if not self._has_changed_cluster:
             return ""
         plan = self._plan
-        is_reversible = (plan.old or plan.new) is not None and can_roll_back(plan.verb, plan.target.node)
+        is_reversible = (plan.old or plan.new) is not None and can_roll_back(plan.verb, plan.target)
         rollback = (
             f"; to roll back: ovnswap abort --rollback{procedure_option(plan.procedure)}" if is_reversible else ""
         )

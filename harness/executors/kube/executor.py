@@ -457,6 +457,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._run_in_container(via, copy)
 
     def remove_directory(self, node: str, names: tuple[str, ...] = ()) -> Reply:
+        """Rename the database and header files on ``node``. This backend deletes none, so that they can be restored."""
         if names:
             raise StepFailed(
                 f"the kube backend cannot remove individual files on {node}",
@@ -556,8 +557,9 @@ class KubernetesExecutor(ClusterExecutor):
         pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)
         if pod is None:
             return Reply(1, "no ovn-central pod is Ready")
+        command = delete_command(node, has_node_object=self.objects.find("Node", "", node) is not None)
         self._about_to_change()
-        return ovsdb_commands.run(self.api, ContainerRef(namespace, pod, container), *delete_command(node))
+        return ovsdb_commands.run(self.api, ContainerRef(namespace, pod, container), *command)
 
     def set_aside(self, node: str, names: tuple[str, ...]) -> Reply:
         if not self._get_node(node).ready:

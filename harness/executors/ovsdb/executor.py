@@ -454,7 +454,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         )
         if via is None:
             return Reply(1, "no sb server is running")
-        return self._run("env", f"OVN_SB_DB=unix:{via.database_socket_path(Database.SB)}", *delete_command(node))
+        command = delete_command(node, has_node_object=node in self.kube.nodes)
+        return self._run("env", f"OVN_SB_DB=unix:{via.database_socket_path(Database.SB)}", *command)
 
     def _appctl(self, host: ProcessMachine, database: Database, *command: str) -> Reply:
         """Run ovs-appctl as an operator would. Raises :class:`Inconclusive` if the server does not respond in time."""

@@ -27,7 +27,7 @@ def pod_on(view: ClusterView, node: str) -> Expression:
     pod = view.central_pod(node)
     if pod is not None:
         return Expression(word(pod.name))
-    field = "status.podIP" if is_ip(node) else "spec.nodeName"
+    field = "status.podIP" if view.node(node) is None and is_ip(node) else "spec.nodeName"
     where = f"-l app={CENTRAL} --field-selector={field}={word(node)}"
     return Expression(
         f"$(kubectl get pod {kubectl_with_namespace(view)} {where} -o jsonpath='{{.items[0].metadata.name}}')"

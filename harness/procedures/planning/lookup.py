@@ -14,14 +14,22 @@ from harness.util.tagged_text import has_tag, tag
 _NODE_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
+class _DeletedNode(Node):
+    """A stand-in for a member whose Node object was deleted. Its address serves as its name."""
+
+    __slots__ = ()
+
+
 def find_node(view: ClusterView, name: str) -> Node:
-    """Return the node with the name or IP address ``name``.
+    """Return the node with the name or IP address ``name``. Names take precedence, because a name can be an address.
 
     A member whose Node object was deleted is returned as a NotReady node that is named by its address. Raise
     :class:`BadInput` if the name is invalid in Kubernetes or is not found.
     """
+    if (named := view.node(name)) is not None:
+        return named
     if is_ip(name):
-        addressed = view.node_at(name) or Node(name, name, ready=False)
+        addressed = view.node_at(name) or _DeletedNode(name, name, ready=False)
         if view.node_at(name) is None and not is_member(view, addressed):
             raise BadInput(
                 f"no node or member has the address {name}",
@@ -39,17 +47,14 @@ def find_node(view: ClusterView, name: str) -> Node:
         raise BadInput(
             f"invalid node name {name!r}", why="only lowercase letters, digits, '-' and '.' are allowed", todo=todo
         )
-    named = view.node(name)
-    if named is None:
-        known = ", ".join(sorted(candidate.name for candidate in view.nodes)) or "none"
-        raise BadInput(tag(f"node {name} not found", ProblemKind.NODE_NOT_FOUND), todo=f"choose from: {known}")
-    return named
+    known = ", ".join(sorted(candidate.name for candidate in view.nodes)) or "none"
+    raise BadInput(tag(f"node {name} not found", ProblemKind.NODE_NOT_FOUND), todo=f"choose from: {known}")
 
 
 def find_old_node(view: ClusterView, name: str) -> Node:
     """Return the node to remove. An unknown address is accepted, because an interrupted run may have removed it."""
-    if is_ip(name) and view.node_at(name) is None:
-        return Node(name, name, ready=False)
+    if view.node(name) is None and is_ip(name) and view.node_at(name) is None:
+        return _DeletedNode(name, name, ready=False)
     try:
         return find_node(view, name)
     except BadInput as error:
@@ -73,7 +78,8 @@ def has_node_object(view: ClusterView, node: Node) -> bool:
 
 
 def to_target(node: Node) -> Target:
-    return Target(node.name, node.address)
+    is_named_by_address = node.name == node.address and not isinstance(node, _DeletedNode)
+    return Target(node.name, node.address, is_named_by_address=is_named_by_address)
 
 
 def require_central(view: ClusterView) -> Workload:

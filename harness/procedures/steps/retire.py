@@ -123,7 +123,7 @@ class RemoveChassis(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.node != self.node), None)
-        column, table, match = lookup_arguments(self.node)
+        column, table, match = lookup_arguments(self.node, has_node_object=view.node(self.node) is not None)
         where = pod or command_lines.placeholder("A POD")
         sbctl = command_lines.in_pod(view, where, "ovn-sbctl --no-leader-only")
         find = f"{sbctl} --bare --columns={column} find {table} {word(match)}"

@@ -184,7 +184,7 @@ def _needs_rollback(step: Step) -> bool:
 
 def _count_reversible_steps(plan: Plan) -> int:
     """Return the number of leading steps at which the previous members can still be restored."""
-    if (plan.old or plan.new) is None or not can_roll_back(plan.verb, plan.target.node):
+    if (plan.old or plan.new) is None or not can_roll_back(plan.verb, plan.target):
         return 0
     retiring = [index for index, step in enumerate(plan.steps) if isinstance(step, _RETIRING_STEPS)]
     if not retiring:
