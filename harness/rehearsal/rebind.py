@@ -17,6 +17,7 @@ from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import RunCommand, Step, from_dict
+from harness.procedures.steps.arguments import ADDRESS_FIELDS
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 
@@ -108,9 +109,14 @@ def _addresses(plan: Plan) -> list[str]:
 
 
 def translate_step(data: Mapping[str, Any], names: Mapping[str, str], addresses: Mapping[str, str]) -> Step:
-    def substitute(value: Any) -> Any:
+    def substitute(key: str, value: Any) -> Any:
         if isinstance(value, list):
-            return [substitute(item) for item in value]
-        return names.get(value, addresses.get(value, value)) if isinstance(value, str) else value
+            return [substitute(key, item) for item in value]
+        if not isinstance(value, str):
+            return value
+        # A node's name can equal its address, so the field decides which of the two the value is.
+        if key not in ADDRESS_FIELDS and value in names:
+            return names[value]
+        return addresses.get(value, value)
 
-    return from_dict({key: value if key == "step" else substitute(value) for key, value in data.items()})
+    return from_dict({key: value if key == "step" else substitute(key, value) for key, value in data.items()})

@@ -158,6 +158,10 @@ ARGUMENT_FORMS: dict[str, ArgumentForm] = {
     **dict.fromkeys(("until_success", "cleanup", "use_run_cluster", "is_down", "all_containers"), _FLAG),
 }
 """The form of every field of a step, by field name."""
+ADDRESS_FIELDS = frozenset(
+    {"apart", *(name for name, form in ARGUMENT_FORMS.items() if form in (_ADDRESS, _ADDRESSES))}
+)
+"""The fields that contain only IP addresses, and never a node name."""
 
 _ADDRESS_VARIABLES = ("NODE_IPS", "OVN_DB_IPS")
 
