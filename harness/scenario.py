@@ -178,8 +178,8 @@ def exempted_violations(outcome: Outcome) -> list[Violation]:
     """
     if outcome.result.plan.procedure != ProcedureName.DOCUMENTED:
         return []
-    excused_ids = {invariant.id for invariant in CATALOGUE if invariant not in RAFT}
-    return [violation for violation in outcome.monitor.violations if violation.invariant in excused_ids]
+    exempt_ids = {invariant.id for invariant in CATALOGUE if invariant not in RAFT}
+    return [violation for violation in outcome.monitor.violations if violation.invariant in exempt_ids]
 
 
 def non_exempt_violations(outcome: Outcome) -> list[Violation]:

@@ -16,7 +16,7 @@ from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import MarkKind, Recording
-from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.explanation import Explanation, format_clock
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
 from harness.procedures.plan import Plan
@@ -53,7 +53,7 @@ class QuorumLoss:
     def __str__(self) -> str:
         step = f"in step {self.step} ({self.step_title})" if self.step else self.step_title
         counts = f"{self.running} of {self.voters} voters were running"
-        return f"{self.database} lost quorum at {self.at:.0f} s, {step}: {counts}"
+        return f"{self.database} lost quorum at {format_clock(self.at)}, {step}: {counts}"
 
 
 class ScenarioExecutor(MonitoredExecutor):

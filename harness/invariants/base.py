@@ -73,7 +73,7 @@ class Violation:
     database: Database | None = None
     at: float | None = None
     damage: Damage | None = field(default=None, kw_only=True, compare=False, repr=False)
-    """The damage that the property declares. If it is None, the built-in property with this ID determines it."""
+    """The damage that the property declares. By default, the built-in property with this ID determines it."""
 
     def __str__(self) -> str:
         """Format the violation. The message has this object as a tag, so that no caller has to parse it."""

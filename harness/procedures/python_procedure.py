@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 VERBS = ("remove", "add", "replace")
 """The membership changes that a Python procedure can implement."""
 
-HOW_TO_PAGE = "see docs/how-to/write-a-procedure.md"
+HOW_TO_PAGE = "see ovnswap explain python-plans"
 _OUR_PACKAGE = Path(__file__).parents[1]
 
 

@@ -123,7 +123,7 @@ def read(path: Path) -> CorpusEntry:
         return CorpusEntry(path.stem, data["title"], sources, data["foundBy"], replays, why)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         problem = f"the field {error} is missing" if isinstance(error, KeyError) else error
-        raise BadInput(f"{path}: {problem}", todo="see scenarios/corpus/README.md for the format") from None
+        raise BadInput(f"{path}: {problem}", todo="see ovnswap explain corpus for the format") from None
     except BadInput as error:
         raise BadInput(f"{path}: {error.seen}", why=error.why, todo=error.todo) from None
 

@@ -15,6 +15,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 from harness.runner.explain.known_issues import (
+    EXPLAIN_COMMAND,
     LEFT_TOO_EARLY,
     PRE_VOTE_COUNTED,
     STUCK_JOINING,
@@ -45,9 +46,9 @@ def explain_ovs_bug(failed: RunSummary, run: Callable[[Case], RunSummary] = sing
     if (installed := parse_ovs_release(spec.versions.ovs)) is None:
         return ""  # The development version has all fixes.
     major, minor, patch = installed
-    links = {issue.ovs_commit: issue.link for issue, has_symptom in SYMPTOMS.items() if has_symptom(failed)}
+    commits = {issue.ovs_commit for issue, has_symptom in SYMPTOMS.items() if has_symptom(failed)}
     for bug in OVS_BUGS:
-        if bug.commit not in links:
+        if bug.commit not in commits:
             continue
         fixed = next((release for release in bug.fixed if release[:2] == (major, minor)), None)
         if fixed is None or not is_affected(installed, bug):
@@ -57,6 +58,6 @@ def explain_ovs_bug(failed: RunSummary, run: Callable[[Case], RunSummary] = sing
         if run(replace(failed.case, spec=fixed_spec)).verdict in (Verdict.DONE, Verdict.REFUSED):
             return (
                 f"in OVS {major}.{minor}.{patch}, {bug.words} (fixed in openvswitch/ovs {bug.commit}); "
-                f"this run passes with --ovs {fixed_release} ({links[bug.commit]})"
+                f"this run passes with --ovs {fixed_release} ({EXPLAIN_COMMAND})"
             )
     return ""

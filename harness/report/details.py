@@ -63,7 +63,7 @@ def remove_links(text: str) -> str:
     def format_link(link: re.Match[str]) -> str:
         label, target = link.groups()
         if target.startswith(_REPOSITORY_ROOT):
-            return f"{label} ({target.removeprefix(_REPOSITORY_ROOT)})"
+            return f"{label} (in the source repository: {target.removeprefix(_REPOSITORY_ROOT)})"
         return label
 
     return _LINK.sub(format_link, text)

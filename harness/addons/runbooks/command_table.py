@@ -389,5 +389,5 @@ def _describe_expected(argv: list[str]) -> str:
     return (
         f"a command such as: {best.example}"
         if is_near
-        else "a supported command (see docs/reference/runbook-formats.md)"
+        else "a supported command (see ovnswap explain supported-commands)"
     )

@@ -208,7 +208,7 @@ def read_runbook(
         if unclear and detect.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
             raise _not_understood_error(name, unclear)
         what = "has no kubectl or OVN commands" if texts else "has no commands"
-        todo = "pass a document or script that contains commands (see docs/reference/runbook-formats.md)"
+        todo = "pass a document or script that contains commands (see ovnswap explain documents)"
         problem = tag(f"{name} is not a runbook: it {what}", ReadFailure.NO_CHANGING_COMMANDS)
         raise _check_read_only(source_file.NotARunbook(problem, todo=todo), name, text)
     if not commands:
@@ -281,7 +281,7 @@ def _check_playbook(name: str, text: str, procedures: Sequence[ProcedureSection]
         raise UnreachedChanges(
             tag(f"{name} has tasks that change the cluster but were not tested", ReadFailure.UNREACHED_CHANGES),
             why=describe_lines(tasks),
-            todo="make sure that Ansible can run them in the sandbox (see docs/reference/runbook-formats.md)",
+            todo="make sure that Ansible can run them in the sandbox (see ovnswap explain sandbox)",
         )
 
 
@@ -550,7 +550,7 @@ def _unknown_purpose_error(
         lines = f"{len(unclear)} other commands are" if len(unclear) > 1 else "one other command is"
         seen += f", and {lines} not understood, starting at line {unclear[0].line}: {unclear[0].text[:80]}"
         seen = tag(seen, ReadFailure.UNRECOGNIZED_LINE)
-    todo = f"see docs/reference/runbook-formats.md for the supported commands{suggest_sandbox(name)}"
+    todo = f"see ovnswap explain supported-commands{suggest_sandbox(name)}"
     if unclear:
         todo = f"expected {unclear[0].expected}{suggest_sandbox(name)}"
     return BadInput(tag(seen, ReadFailure.UNKNOWN_PURPOSE), why=UNKNOWN_PURPOSE_REASON, todo=todo)

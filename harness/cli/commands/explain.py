@@ -100,6 +100,7 @@ def other_explanations() -> list[Explanation]:
     entries = [
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
         *(_explain_lint_rule(name, paragraphs) for name, paragraphs in rules.items()),
+        _explain_supported_commands(),
         *map(_explain_safety_rule, RULES),
         *map(_explain_property, CATALOGUE),
         *(replace(fault, title=f"injected fault: {fault.title}") for fault in _list_faults()),
@@ -126,6 +127,14 @@ def _explain_lint_rule(name: str, paragraphs: Mapping[str, str]) -> Explanation:
         remediation += f". In a Python procedure, {paragraphs['Python']}"
     sources = [paragraphs["Source"]] if "Source" in paragraphs else []
     return _short_explanation(name, paragraphs["Why"], remediation, *sources)
+
+
+def _explain_supported_commands() -> Explanation:
+    from harness.addons.runbooks.command_table import COMMAND_FORMS
+
+    summary = _short_explanation("supported-commands", "the commands that lint recognizes in a runbook or script")
+    examples = "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```"])
+    return replace(summary, details=f"{examples}\n\nFor the commands on a node, see `ovnswap explain lab-commands`.")
 
 
 def _explain_safety_rule(rule: SafetyRule) -> Explanation:

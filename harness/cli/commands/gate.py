@@ -164,7 +164,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @click.option(
     "--faults",
     metavar="A,B",
-    help="Inject only these fault types, which docs/reference/rehearsals.md lists. "
+    help="Inject only these fault types, which `ovnswap explain faults` lists. "
     "Default: all except those that no procedure survives.",
 )
 @click.option(
@@ -197,13 +197,13 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 )
 @click.option("--mutants", is_flag=True, help="Test the gate itself: inject bugs and count how many it detects.")
 @click.option(
-    "--as-is", is_flag=True, help="Run the scripts in a sandbox without analyzing them (see docs/how-to/gate.md)."
+    "--as-is", is_flag=True, help="Run the scripts in a sandbox without analyzing them (see `ovnswap explain sandbox`)."
 )
 @click.option(
     "--controller",
     metavar="COMMAND",
     help="Test a controller that manages the membership while machines are added, removed or fail "
-    "(see docs/how-to/gate-a-controller.md). The arguments are then event names from `ovnswap lab event`. "
+    "(see `ovnswap explain controllers`). The arguments are then event names from `ovnswap lab event`. "
     "Default: all events.",
 )
 @click.option(

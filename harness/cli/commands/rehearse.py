@@ -106,7 +106,7 @@ def rehearse() -> None:
     With --backend kind, the cases from --at or --runs run on real pods in a temporary cluster. Each result is shown
     next to the simulator's prediction.
 
-    MODULE:FUNCTION is a procedure written in Python (docs/how-to/write-a-procedure.md). It takes the arguments of the
+    MODULE:FUNCTION is a procedure written in Python (`ovnswap explain python-plans`). It takes the arguments of the
     verb in its name, or of the verb given with --verb.
     """
 

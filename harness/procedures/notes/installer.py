@@ -24,7 +24,6 @@ from harness.procedures.planning import lookup
 from harness.procedures.steps.base import Removal
 from harness.util.tagged_text import has_tag, tag
 
-_MANUAL = "docs/how-to/change-a-node.md#update-the-installer"
 _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS)
 _STORED_ADVICE_PREFIXES = ("Helm manages Kube-OVN", "Argo CD would revert this change", "Flux would revert this change")
 """The first words of the untagged notes in plans that were saved before 0.8.0. Their advice for Helm is harmful."""
@@ -186,7 +185,7 @@ def _describe_members(
             "before the Kube-OVN installer runs again, make sure that its values, inventory or node label select "
             f"exactly {addresses}"
         )
-    yield tag(f"{task}. {risk}. For the setting, see {_MANUAL}", NoteTiming.AFTER)
+    yield tag(f"{task}. {risk}. For the setting, see ovnswap explain installer", NoteTiming.AFTER)
     if central.managed_by == gitops.HELM:
         yield from (tag(note, NoteTiming.AFTER) for note in describe_helm_upgrade(view, members, planned))
     elif _syncs_continuously(central) and find_installed_chart(view).may_need_replica_count:

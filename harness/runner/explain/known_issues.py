@@ -28,6 +28,9 @@ from harness.runner.explain.trace import RunTrace
 from harness.runner.session import Observer
 from harness.util.tagged_text import find_tag, has_tag
 
+EXPLAIN_COMMAND = "ovnswap explain known-issues"
+"""The reference in messages. An installed command does not include the page in :attr:`KnownIssue.link`."""
+
 
 @dataclass(frozen=True, slots=True)
 class KnownIssue:
@@ -38,7 +41,7 @@ class KnownIssue:
     ovs_commit: str = ""
 
     def __str__(self) -> str:
-        return f"{self.description} ({self.link})"
+        return f"{self.description} ({EXPLAIN_COMMAND})"
 
 
 _FINDINGS = "docs/explanation/findings.md"

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 def find_reminders(output: str) -> list[tuple[str, ...]]:
     """Return the addresses of each reminder in a run's output."""
-    lists = re.findall(r"(?m)^next: .*?(172\.[\d.,]*\d).*#update-the-installer", output)
+    lists = re.findall(r"(?m)^next: .*?(172\.[\d.,]*\d).*ovnswap explain installer", output)
     return [tuple(addresses.split(",")) for addresses in lists]
 
 
@@ -40,7 +40,7 @@ def test_check_gives_list_and_makes_go_depend_on_sync_tool(operators: Operators,
 
     worker = operators.type("check", "remove", NEW, "--from-kubernetes").stdout
     assert worker.startswith("GO:")
-    assert "#update-the-installer" not in worker
+    assert "ovnswap explain installer" not in worker
 
 
 def test_apply_of_saved_plan_ends_with_list(operators: Operators, tmp_path) -> None:

@@ -148,7 +148,7 @@ def test_format_details_formats_each_kind_of_block() -> None:
 
 def test_remove_links_keeps_path_only_for_pages_outside_package() -> None:
     text = "[`ovnswap explain lab`](#lab), [two\nlines](../../docs/a.md#b), [a rule](../addons/rules.md#c)"
-    assert remove_links(text) == "`ovnswap explain lab`, two\nlines (docs/a.md#b), a rule"
+    assert remove_links(text) == "`ovnswap explain lab`, two\nlines (in the source repository: docs/a.md#b), a rule"
 
 
 def test_load_details_omits_subjects_and_keeps_heading_level() -> None:

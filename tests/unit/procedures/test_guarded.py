@@ -276,7 +276,7 @@ def test_add_clears_files_of_spare_before_labeling_it_but_never_of_member() -> N
 def test_note_warns_if_removal_leaves_two_members() -> None:
     assert mentions(guarded.remove(healthy(3).view(), C).notes[0], 2, "ovnswap plan replace NODE --with SPARE")
     (installer,) = guarded.remove(healthy(5).view(), C).notes
-    assert "#update-the-installer" in installer
+    assert "ovnswap explain installer" in installer
 
 
 @pytest.mark.parametrize(("members", "left"), [(3, 2), (5, 4)])

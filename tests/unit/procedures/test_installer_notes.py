@@ -18,6 +18,7 @@ from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
+from harness.report.details import load_details
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
 from tests.support.paths import ROOT
@@ -25,7 +26,7 @@ from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)
 IP_A, IP_B, IP_C, IP_D = (f"172.18.0.{number}" for number in (3, 4, 5, 6))
-LINK = "docs/how-to/change-a-node.md#update-the-installer"
+LINK = "ovnswap explain installer"
 TOOLS = ("", "Helm", "Argo CD", "Flux")
 EXTENSION = """
 import dataclasses
@@ -176,7 +177,5 @@ def test_runbook_ends_with_list_and_keeps_backslash_in_code():
 
 
 def test_link_leads_to_table_of_installers():
-    page = (ROOT / LINK.partition("#")[0]).read_text(encoding="utf-8")
-    assert "(update-the-installer.md)" in page.partition("# Update the installer\n")[2].partition("\n## ")[0]
-    section = (ROOT / "docs/how-to/update-the-installer.md").read_text(encoding="utf-8")
+    section = load_details()["installer"]
     assert {"Helm", "install.sh", "kubespray", "kubeasz", "KubeKey"} <= set(re.findall(r"(?m)^\| `?([\w.]+)", section))

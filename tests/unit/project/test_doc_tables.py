@@ -97,7 +97,7 @@ def summarize_id(name: str) -> str:
     anchor = to_anchor(name)
     if name in list_headings(LINT_RULES.read_text("utf-8")):
         return f"special cases of the [lint rule](../addons/runbooks/lint/rules.md#{anchor})"
-    title = re.sub(r" \(docs/\S+\)", "", find_explanation(name).title)
+    title = find_explanation(name).title
     if name in list_headings(FINDINGS.read_text("utf-8")):
         return f"{title} ([cause and remediation](../procedures/diagnosis/explanations.md#{anchor}))"
     return title

@@ -24,6 +24,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import MAX_STALL_SECONDS
+from harness.report.details import load_details
 from harness.runner.explain import remedies
 from harness.runner.explain.stalls import find_longest_stall
 from tests.support.cli import ovnswap
@@ -31,7 +32,7 @@ from tests.support.paths import ROOT
 
 SPEC = ClusterSpec(members=2, spares=1, versions=V1_16_2)
 NEW = SPEC.node_names()[-1]
-GUIDE = (ROOT / remedies.PROCEDURE_GUIDE).read_text(encoding="utf-8")
+GUIDE = (ROOT / "docs/how-to/write-a-procedure.md").read_text(encoding="utf-8")
 
 
 def _without(plan: Plan, step_class: type[steps.Step]) -> Plan:
@@ -142,7 +143,7 @@ def test_long_stall_description_mentions_random_delays_and_matches_property() ->
 
 def test_restart_with_two_voters_names_steps_of_addition() -> None:
     fix = _run(add_without_waiting_for_pod).explanation.fix
-    assert f'PauseRollout, AwaitPodOn, RollNextPod; "{remedies.ADDITION_SECTION}"' in fix
+    assert f"PauseRollout, AwaitPodOn, RollNextPod; ovnswap explain {remedies.ADDITION_TOPIC}" in fix
 
 
 @pytest.mark.parametrize("function", [add_and_always_delete_files, add_and_always_clear_files])
@@ -166,10 +167,9 @@ def test_unnoticed_kick_by_automation_names_confirm_end() -> None:
     assert "ConfirmEnd" in summary.explanation.fix
 
 
-def test_guide_has_sections_that_fixes_name() -> None:
-    assert remedies.RESUME_SECTION in remedies.RESUME_AFTER_FAULT.format_for_python()
-    for section in (remedies.ADDITION_SECTION, remedies.RESUME_SECTION):
-        assert f"### {section}\n" in GUIDE
+def test_explain_has_topics_that_fixes_name() -> None:
+    assert f"explain {remedies.RESUME_TOPIC}" in remedies.RESUME_AFTER_FAULT.format_for_python()
+    assert {remedies.ADDITION_TOPIC, remedies.RESUME_TOPIC} <= set(load_details())
 
 
 def test_addition_in_guide_has_same_steps_as_example(lab) -> None:

@@ -63,7 +63,7 @@ _KNOWN_MODULES = frozenset(
 )
 _COLLECTION_PREFIX_PATTERN = re.compile(r"(?:ansible\.(?:builtin|legacy)|(?:kubernetes|community)\.\w+)\.")
 _FULL_NAME = re.compile(r"[a-z]\w*\.\w+\.\w+")
-_EXPECTED_KNOWN_MODULE = "a command or a supported Ansible module (see docs/reference/runbook-formats.md)"
+_EXPECTED_KNOWN_MODULE = "a command or a supported Ansible module (see ovnswap explain ansible)"
 _EXPECTED_NO_CONDITION = "an unconditional task, because ovnswap cannot determine whether this one runs"
 _SIMPLE_UNTIL_PATTERN = re.compile(r"'([^']+)' (not )?in |is (not )?search\('([^']+)'\)")
 _HOST_CONDITION_PATTERN = re.compile(r"inventory_hostname == ['\"]([\w.-]+)['\"]")

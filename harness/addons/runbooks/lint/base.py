@@ -32,7 +32,7 @@ class LintFinding:
         line: The 1-based line number.
         seen: The problem that was found.
         why: The consequence of the problem.
-        fact: The URL or path of a public reference.
+        fact: The URL of a public reference, or the command that explains the rule.
         fix: The suggested correction.
     """
 

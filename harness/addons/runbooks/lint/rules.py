@@ -167,6 +167,5 @@ def untried_line_findings(name: str, commands: Iterable[UnsimulatedCommand]) -> 
 
 def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, reason: str = "") -> LintFinding:
     """Build a finding for one of the :data:`LINE_RULES` rules. ``reason`` defaults to the rule's title."""
-    return LintFinding(
-        name, LINE_RULES[name][0], file, line or 1, problem, reason or LINE_RULES[name][1], "docs/how-to/lint.md", fix
-    )
+    level, title = LINE_RULES[name]
+    return LintFinding(name, level, file, line or 1, problem, reason or title, f"ovnswap explain {name}", fix)

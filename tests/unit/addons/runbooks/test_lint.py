@@ -543,7 +543,7 @@ def test_unsupported_command_is_reported_with_line_number(
     path = write_runbook(tmp_path, REMOVAL.replace(old, new))
     result = ovnswap("lint", path, "--node", C, "--members", "5")
     assert result.exit_code == 1
-    (reported,) = [line for line in result.stdout.splitlines() if rule in line]
+    (reported,) = [line for line in result.stdout.splitlines() if f": {rule}" in line]
     assert re.match(re.escape(path) + rf":\d+: (error|warning): {rule}", reported)
     assert expected in result.stdout
 
