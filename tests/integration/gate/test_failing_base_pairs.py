@@ -18,20 +18,10 @@ RELEASES = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3")
 NODE_LOSS = ("--faults", "node-loss")
 """One fault type that exposes the base's bug. The full list takes several times as long."""
 OLD_BUG = "would leave nb without quorum"
-WRONG_RESULTS: dict[str, str] = {}
-"""The pull requests whose result contradicts their label, with the cause."""
 
 
-def list_cases(label: str) -> list:
-    cases = []
-    for name, pull_request in PULL_REQUESTS.items():
-        if pull_request["label"] != label:
-            continue
-        marks = []
-        if name in WRONG_RESULTS:
-            marks.append(pytest.mark.xfail(strict=True, raises=AssertionError, reason=WRONG_RESULTS[name]))
-        cases.append(pytest.param(name, marks=marks))
-    return cases
+def list_cases(label: str) -> list[str]:
+    return [name for name, pull_request in PULL_REQUESTS.items() if pull_request["label"] == label]
 
 
 def create_base(tmp_path) -> Repository:
