@@ -38,6 +38,7 @@ PLANS = {
     "27174e87": {},
     "cf195cf1": {},
     "9e01bee8": {},
+    "60444799": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
