@@ -86,7 +86,7 @@ OtherNode = tuple[str, str]
 
 
 def _skip_precondition(step: Step, other: OtherNode) -> list[Step]:
-    if type(step).blocked is Step.blocked:
+    if type(step).blocked is Step.blocked and not step.guards:
         return [step]
     return [cast(Step, _SkippingWrapper(step, checks=False, waits=True))]
 

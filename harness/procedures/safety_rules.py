@@ -1,6 +1,9 @@
 """The safety rules that guard the steps of a change, and how each route to production enforces them.
 
 The routes cannot share their code, because an export must run without Python. They share this list instead.
+Each precondition has its statement and its checks in a module of :mod:`harness.procedures.rules`. The other rules are
+stated here, and point to their code.
+
 ``tests/integration/advice/test_safety_rules.py`` violates each rule on each route, and
 ``docs/reference/safety-rules.md`` is generated from it.
 """
@@ -12,6 +15,29 @@ from dataclasses import dataclass
 from enum import Enum
 
 from harness.procedures import steps
+from harness.procedures.rules import (
+    address_listed,
+    addresses_kept,
+    client_ports,
+    files_intact,
+    kick_quorum,
+    last_copy_kept,
+    lock_free,
+    member_files_kept,
+    new_node_first,
+    node_labeled,
+    old_pod_last,
+    others_healthy,
+    recovery_needed,
+    remaining_files,
+    repair_healthy,
+    resume_updated,
+    retire_non_member,
+    scale_in_surplus,
+    servers_stopped,
+)
+from harness.procedures.rules.base import NotEnforced as NotEnforced  # noqa: PLC0414
+from harness.procedures.rules.base import Precondition
 from harness.procedures.steps import Step
 
 
@@ -25,13 +51,6 @@ class Route(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class NotEnforced:
-    """The reason why a route cannot enforce a rule, and what the operator should do instead."""
-
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
 class SafetyRule:
     """A condition that must hold when one of ``steps`` acts.
 
@@ -40,6 +59,8 @@ class SafetyRule:
         statement: The rule, as one sentence.
         steps: The types of the steps that the rule guards.
         apply: How the runner enforces the rule. The other fields describe the other routes.
+        code: The code outside ``procedures/rules/`` that enforces the rule. An item is ``MODULE``, ``MODULE:NAME``, or
+            ``plan.sh:FUNCTION``.
     """
 
     id: str
@@ -49,6 +70,7 @@ class SafetyRule:
     guide: str | NotEnforced
     script: str | NotEnforced
     commands: str | NotEnforced
+    code: tuple[str, ...] = ()
 
     def get_enforcement(self, route: Route) -> str | NotEnforced:
         """Return how ``route`` enforces the rule, or why it cannot."""
@@ -61,8 +83,23 @@ class SafetyRule:
         return by_route[route]
 
 
+def _declare_precondition(
+    rule: Precondition, guarded: tuple[type[Step], ...], *, code: tuple[str, ...] = ()
+) -> SafetyRule:
+    """Return the safety rule for a precondition that applies to the steps ``guarded``."""
+    return SafetyRule(
+        rule.id,
+        rule.statement,
+        guarded,
+        apply=rule.apply,
+        guide=rule.guide,
+        script=rule.script,
+        commands=rule.commands,
+        code=code,
+    )
+
+
 _RESTARTS = (steps.RollNextPod, steps.KeepPodForLast, steps.MakeRoom)
-_NOT_YET = "Withholds the commands until the rule holds."
 _SAME_TRANSFERS = "Shows the transfers of the printed commands, or makes them if it runs the step."
 _STOPS_WITHOUT_TRANSFER = "If the release is known to restart a former leader, it stops if no transfer has an effect."
 
@@ -74,89 +111,32 @@ SAME_CLUSTER = SafetyRule(
     guide="Makes the same comparison as apply.",
     script="Pins the kubeconfig context, and verifies the cluster before each step.",
     commands="Start with a check that pins the kubeconfig context and verifies the cluster.",
+    code=(
+        "harness.procedures.planning.fingerprint:ClusterFingerprint",
+        "harness.report.exports.cluster_identity:ClusterIdentity",
+        "plan.sh:pin_cluster",
+    ),
 )
-LOCK_FREE = SafetyRule(
-    "LOCK-FREE",
-    "No member is stopped or kicked while another run or the stop of a node holds the lock.",
+LOCK_FREE = _declare_precondition(
+    lock_free.RULE,
     (*_RESTARTS, steps.Remove, steps.RemoveStale, steps.RestartPod, steps.StopCentral),
-    apply="Holds the lock.",
-    guide="Holds the lock, or shows the check of the printed commands if it has no access to the cluster.",
-    script="Stops before any change if the lock is held.",
-    commands="Check the lock before each restart and kick.",
+    code=("harness.operations.apply",),
 )
-OTHERS_HEALTHY = SafetyRule(
-    "OTHERS-HEALTHY",
-    "A member's pod is deleted only while all other servers are healthy.",
-    _RESTARTS,
-    apply="Waits until every server is a caught-up voter.",
-    guide=_NOT_YET,
-    script="Waits until every server is a caught-up voter.",
-    commands="Wait until every server is a member and follows the leader. The operator checks the lag.",
-)
-FILES_INTACT = SafetyRule(
-    "FILES-INTACT",
-    "A rollout restarts a remaining member, or a leadership transfer risks a restart, only if that member's database "
-    "files are intact.",
+OTHERS_HEALTHY = _declare_precondition(others_healthy.RULE, _RESTARTS)
+FILES_INTACT = _declare_precondition(
+    files_intact.RULE,
     (*_RESTARTS, steps.Remove, steps.KeepTogether, steps.RemoveStale, steps.SetAside, steps.RestartPod),
-    apply="Runs ovsdb-tool check-cluster at the start, and before each restart or transfer that can cause one.",
-    guide="Checks the files at the start, and shows the check before each restart or transfer that can cause one.",
-    script="Runs ovsdb-tool check-cluster at the start, and before each restart or transfer that can cause one.",
-    commands="Run ovsdb-tool check-cluster before each restart or transfer that can cause one.",
 )
-REMAINING_FILES = SafetyRule(
-    "REMAINING-FILES",
-    "A running member is stopped or kicked only if the files of the remaining members are intact.",
-    (steps.RollNextPod, steps.Remove),
-    apply="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
-    guide="Prints the check with the commands. If guide runs the step itself, it also runs the check.",
-    script="Runs ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
-    commands="Run ovsdb-tool check-cluster before the old member stops, but never between the two kicks.",
-)
-CLIENT_PORTS = SafetyRule(
-    "CLIENT-PORTS",
-    "Clients can connect to every remaining member before a change, before a running member stops, and at the end.",
+REMAINING_FILES = _declare_precondition(remaining_files.RULE, (steps.RollNextPod, steps.Remove))
+CLIENT_PORTS = _declare_precondition(
+    client_ports.RULE,
     (steps.AwaitInOrder, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
-    apply="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
-    guide="Prints the check with the commands. If guide runs the step itself, it also runs the check.",
-    script="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
-    commands="Connect to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
+    code=("harness.runner.client_port_guard:ClientPortGuard",),
 )
-ADDRESS_LISTED = SafetyRule(
-    "ADDRESS-LISTED",
-    "A remaining member's pod is deleted only if NODE_IPS lists its address.",
-    (steps.RollNextPod, steps.MakeRoom),
-    apply="Stops if the Deployment's NODE_IPS lacks the address.",
-    guide=_NOT_YET,
-    script="Stops if the Deployment's NODE_IPS lacks the address.",
-    commands="Check that the Deployment's NODE_IPS has the address.",
-)
-NODE_LABELED = SafetyRule(
-    "NODE-LABELED",
-    "A member's pod is deleted, or a change ends, only if that member has the label and no unrelated node has it.",
-    (*_RESTARTS, steps.ConfirmEnd),
-    apply="Stops if a member lacks the label, or a node that is not a member has it.",
-    guide=_NOT_YET,
-    script="Stops if a member lacks the label, or a node that is not a member has it.",
-    commands="Compare the labeled nodes with the plan.",
-)
-NEW_NODE_FIRST = SafetyRule(
-    "NEW-NODE-FIRST",
-    "The rollout starts the new node's pod before it restarts a member.",
-    (steps.RollNextPod,),
-    apply="Waits while a member's pod would be deleted first.",
-    guide=_NOT_YET,
-    script="Waits while a member's pod would be deleted first.",
-    commands="Wait until every member's pod is Ready.",
-)
-OLD_POD_LAST = SafetyRule(
-    "OLD-POD-LAST",
-    "If the old node has lost its label, the rollout deletes its pod after all others.",
-    (steps.RollNextPod,),
-    apply="Sets a deletion cost, and stops if that pod would still be deleted next.",
-    guide=_NOT_YET,
-    script="Sets deletion costs, and waits while that pod could still be deleted next.",
-    commands="Set deletion costs, so that another pod is deleted next.",
-)
+ADDRESS_LISTED = _declare_precondition(address_listed.RULE, (steps.RollNextPod, steps.MakeRoom))
+NODE_LABELED = _declare_precondition(node_labeled.RULE, (*_RESTARTS, steps.ConfirmEnd))
+NEW_NODE_FIRST = _declare_precondition(new_node_first.RULE, (steps.RollNextPod,))
+OLD_POD_LAST = _declare_precondition(old_pod_last.RULE, (steps.RollNextPod,))
 ONE_POD = SafetyRule(
     "ONE-POD",
     "The rollout is paused again after it has replaced one pod.",
@@ -165,6 +145,11 @@ ONE_POD = SafetyRule(
     guide="Shows one command that resumes, waits and pauses.",
     script="Pauses as soon as the new pod exists, even after an error or Ctrl-C.",
     commands="Resume, wait and pause in one command.",
+    code=(
+        "harness.procedures.steps.rollout:RollNextPod.act",
+        "harness.procedures.steps.command_lines:roll_one_pod_commands",
+        "plan.sh:advance_rollout",
+    ),
 )
 LEADER_MOVED = SafetyRule(
     "LEADER-MOVED",
@@ -174,6 +159,11 @@ LEADER_MOVED = SafetyRule(
     guide=_SAME_TRANSFERS,
     script="Makes up to 16 transfers.",
     commands="Request the transfer before each restart.",
+    code=(
+        "harness.procedures.steps.leadership:transfer_leadership_away",
+        "harness.procedures.steps.command_lines:transfer_leadership",
+        "plan.sh:move_leaders",
+    ),
 )
 LEADERS_LISTED = SafetyRule(
     "LEADERS-LISTED",
@@ -188,16 +178,13 @@ LEADERS_LISTED = SafetyRule(
     commands="Transfer leadership before the kicks and around each restart. If the release is known to restart a "
     "former leader, they print STOP after 16 attempts, or if an election has undone a transfer. The next restart "
     "could then cost quorum.",
+    code=(
+        "harness.runner.start_guard:StartGuard",
+        "harness.report.exports.guarded_commands:move_leader_off",
+        "plan.sh:list_leaders",
+    ),
 )
-KICK_QUORUM = SafetyRule(
-    "KICK-QUORUM",
-    "The first kick is sent only while the remaining members are healthy, and every kick leaves a quorum.",
-    (steps.Remove,),
-    apply="Waits until the remaining members are healthy.",
-    guide=_NOT_YET,
-    script="Waits until the remaining members are healthy.",
-    commands="Wait until the remaining members follow a leader.",
-)
+KICK_QUORUM = _declare_precondition(kick_quorum.RULE, (steps.Remove,))
 KICKS_TOGETHER = SafetyRule(
     "KICKS-TOGETHER",
     "The second kick waits only for a quorum, because the old node's pod fails its health check after the first.",
@@ -206,99 +193,31 @@ KICKS_TOGETHER = SafetyRule(
     guide="Ignores a minority of unhealthy members between the two kicks.",
     script="Ignores a minority of unhealthy members between the two kicks.",
     commands="Wait only for the leader of nb, and for a majority of sb.",
+    code=(
+        "harness.procedures.rules.kick_quorum:find_ignored_hosts",
+        "harness.report.exports.check_commands:is_removed_by_leader",
+        "plan.sh:kick",
+    ),
 )
-ADDRESSES_KEPT = SafetyRule(
-    "ADDRESSES-KEPT",
-    "The change continues only if no other tool has reverted NODE_IPS.",
-    (steps.ConfirmAddresses,),
-    apply="Compares NODE_IPS with the plan before the kick and at the end.",
-    guide="Does not accept the step until NODE_IPS matches the plan.",
-    script="Compares NODE_IPS with the plan before the kick and at the end.",
-    commands="Compare NODE_IPS with the plan before the kick and at the end.",
+ADDRESSES_KEPT = _declare_precondition(addresses_kept.RULE, (steps.ConfirmAddresses,))
+SCALE_IN_SURPLUS = _declare_precondition(scale_in_surplus.RULE, (steps.ScaleIn,))
+RESUME_UPDATED = _declare_precondition(resume_updated.RULE, (steps.ResumeRollout,))
+MEMBER_FILES_KEPT = _declare_precondition(member_files_kept.RULE, (steps.ClearFiles, steps.SetAside))
+LAST_COPY_KEPT = _declare_precondition(last_copy_kept.RULE, (steps.ClearFiles, steps.SetAside))
+REPAIR_HEALTHY = _declare_precondition(repair_healthy.RULE, (steps.RemoveStale, steps.RestartPod))
+RETIRE_NON_MEMBER = _declare_precondition(
+    retire_non_member.RULE, (steps.DrainNode, steps.StopMachine, steps.ForgetNode)
 )
-SCALE_IN_SURPLUS = SafetyRule(
-    "SCALE-IN-SURPLUS",
-    "Scaling down deletes only the surplus pod, and never that of a remaining member.",
-    (steps.ScaleIn,),
-    apply="Predicts which pod Kubernetes would delete.",
-    guide=_NOT_YET,
-    script="Waits until only the surplus pod is not Ready, and is in the ReplicaSet that shrinks.",
-    commands="Wait until only the surplus pod is not Ready, and is in the ReplicaSet that shrinks.",
-)
-RESUME_UPDATED = SafetyRule(
-    "RESUME-UPDATED",
-    "The rollout is resumed permanently only if no outdated pod is running.",
-    (steps.ResumeRollout,),
-    apply="Stops if a scheduled pod uses an old template.",
-    guide=_NOT_YET,
-    script="Stops unless the Deployment counts every scheduled pod as updated.",
-    commands="Wait until the Deployment counts every running pod as updated.",
-)
-MEMBER_FILES_KEPT = SafetyRule(
-    "MEMBER-FILES-KEPT",
-    "A node's database files are renamed only if the node is not a member.",
-    (steps.ClearFiles, steps.SetAside),
-    apply="Stops if a leader lists the node, or a database has no leader.",
-    guide=_NOT_YET,
-    script="Stops if a member lists the node.",
-    commands="Check that no member lists the node.",
-)
-_CANNOT_READ_NODE = NotEnforced(
-    "An export cannot read files on a node. It only renames them, so keep the renamed files."
-)
-LAST_COPY_KEPT = SafetyRule(
-    "LAST-COPY-KEPT",
-    "A node's database files are renamed only if the leader has all of their data.",
-    (steps.ClearFiles, steps.SetAside),
-    apply="Reads the files on the node, and compares them with the leader's log.",
-    guide=_NOT_YET,
-    script=_CANNOT_READ_NODE,
-    commands=_CANNOT_READ_NODE,
-)
-REPAIR_HEALTHY = SafetyRule(
-    "REPAIR-HEALTHY",
-    "A repair kicks or restarts a member only while the members that need no repair are healthy.",
-    (steps.RemoveStale, steps.RestartPod),
-    apply="Waits until the other members are healthy.",
-    guide=_NOT_YET,
-    script="Waits until the other members are healthy.",
-    commands="Wait until the other members follow a leader.",
-)
-RETIRE_NON_MEMBER = SafetyRule(
-    "RETIRE-NON-MEMBER",
-    "A node is drained, stopped or deleted only after it has left both databases.",
-    (steps.DrainNode, steps.StopMachine, steps.ForgetNode),
-    apply="Stops if a leader lists the node, or a database has no leader.",
-    guide=_NOT_YET,
-    script="Stops if a member lists the node.",
-    commands="Check that no member lists the node.",
-)
-RECOVERY_NEEDED = SafetyRule(
-    "RECOVERY-NEEDED",
-    "A recovery stops ovn-central only if the database still has no leader.",
-    (steps.StopCentral,),
-    apply="Stops if the database has a leader again.",
-    guide=_NOT_YET,
-    script="Stops if a server reports that it is the leader.",
-    commands="Check that no server reports that it is the leader.",
-)
-SERVERS_STOPPED = SafetyRule(
-    "SERVERS-STOPPED",
-    "A recovery replaces database files only after the servers of the old cluster have stopped.",
-    (steps.FoundCluster, steps.SetOldAside),
-    apply="Waits until the pods on Ready nodes are gone.",
-    guide="Reports the running pod, and shows the check of the printed commands.",
-    script="Stops while a pod runs on a Ready node.",
-    commands="Wait until the pods on Ready nodes are gone.",
-)
+RECOVERY_NEEDED = _declare_precondition(recovery_needed.RULE, (steps.StopCentral,))
+SERVERS_STOPPED = _declare_precondition(servers_stopped.RULE, (steps.FoundCluster, steps.SetOldAside))
 
 
 def _declare_apply_only(
-    rule_id: str, statement: str, guarded: tuple[type[Step], ...], *, apply: str, instead: str
+    rule_id: str, statement: str, guarded: tuple[type[Step], ...], *, apply: str, instead: str, code: tuple[str, ...]
 ) -> SafetyRule:
     """Return a rule that only ``apply`` enforces. ``instead`` is the advice for the operator on the other routes."""
     gap = NotEnforced(instead)
-    return SafetyRule(rule_id, statement, guarded, apply=apply, guide=gap, script=gap, commands=gap)
+    return SafetyRule(rule_id, statement, guarded, apply=apply, guide=gap, script=gap, commands=gap, code=code)
 
 
 SAME_FILE = _declare_apply_only(
@@ -307,6 +226,7 @@ SAME_FILE = _declare_apply_only(
     _RESTARTS,
     apply="Compares the cluster ID in each file with that of its server.",
     instead="Run ovnswap check just before the change, and let no other tool write the files.",
+    code=("harness.procedures.rules.files_intact:check_files",),
 )
 SPEC_UNCHANGED = _declare_apply_only(
     "SPEC-UNCHANGED",
@@ -314,6 +234,7 @@ SPEC_UNCHANGED = _declare_apply_only(
     (steps.RollNextPod,),
     apply="Compares the Deployment's generation before each patch.",
     instead="Suspend Helm, Argo CD and Flux, because the rollout would also apply their changes.",
+    code=("harness.executors.base",),
 )
 ELECTION_TIMER = _declare_apply_only(
     "ELECTION-TIMER",
@@ -321,6 +242,7 @@ ELECTION_TIMER = _declare_apply_only(
     _RESTARTS,
     apply="Raises the timer before its first change, and restores it at the end.",
     instead="Use ovnswap apply if the plan warns about the size of a database.",
+    code=("harness.runner.election_timers:TimerOverride",),
 )
 STAYS_STOPPED = _declare_apply_only(
     "STAYS-STOPPED",
@@ -328,6 +250,7 @@ STAYS_STOPPED = _declare_apply_only(
     (steps.FoundCluster, steps.SetOldAside),
     apply="Checks the replica count before and after each such step.",
     instead="Suspend Helm, Argo CD and Flux, because only running pods are detected.",
+    code=("harness.runner._rebuild_guard:RebuildGuard",),
 )
 NEW_CLUSTER_SERVED = _declare_apply_only(
     "NEW-CLUSTER-SERVED",
@@ -335,6 +258,7 @@ NEW_CLUSTER_SERVED = _declare_apply_only(
     (steps.FoundCluster,),
     apply="Compares the leader's cluster ID with that of the new file before each later step.",
     instead="Run ovnswap verify afterwards, which fails if nb lacks the ports of running pods.",
+    code=("harness.runner._rebuild_guard:RebuildGuard",),
 )
 END_HEALTHY = SafetyRule(
     "END-HEALTHY",
@@ -344,6 +268,7 @@ END_HEALTHY = SafetyRule(
     guide=NotEnforced("Run ovnswap verify afterwards."),
     script="Waits until every server is a caught-up voter.",
     commands=NotEnforced("Run ovnswap verify afterwards."),
+    code=("harness.runner.end_check", "plan.sh:confirm_end"),
 )
 WRITES_KEPT = _declare_apply_only(
     "WRITES-KEPT",
@@ -351,6 +276,7 @@ WRITES_KEPT = _declare_apply_only(
     (steps.ConfirmEnd,),
     apply="Writes a counter during the run, and reads it from every member at the end, unless --no-write-probe is set.",
     instead="Run ovnswap verify afterwards, which detects lost ports, but no other lost rows.",
+    code=("harness.runner.write_probe", "harness.runner.end_check"),
 )
 
 WRITE_ARRIVES = _declare_apply_only(
@@ -359,6 +285,7 @@ WRITE_ARRIVES = _declare_apply_only(
     (steps.ConfirmEnd,),
     apply="Waits for the next write of its probe, unless --no-write-probe is set.",
     instead="Run ovnswap verify --canary afterwards, which creates a pod.",
+    code=("harness.runner.final_write",),
 )
 
 RULES = (
@@ -395,6 +322,7 @@ RULES = (
     WRITES_KEPT,
     WRITE_ARRIVES,
 )
+RULES_BY_ID = {rule.id: rule for rule in RULES}
 
 
 def find_unenforced_rules(route: Route, plan_steps: Iterable[Step]) -> list[tuple[SafetyRule, NotEnforced]]:

@@ -87,8 +87,6 @@ _FUNCTION_FILES = (
     "labels",
     "backup",
     "deployment",
-    "file_check",
-    "client_ports",
     "restart_checks",
     "rollout",
     "kick",
@@ -99,7 +97,10 @@ _FUNCTION_FILES = (
     "commands",
     "steps",
 )
-"""The files in ``plan_functions``, in the order in which their functions appear in a script."""
+"""The files in ``plan_functions``, in the order in which their functions appear in a script.
+
+The functions of the safety rules in ``procedures/rules/`` follow them.
+"""
 REQUIRED_FUNCTIONS = ("step", "phase", "note")
 _JSON_SYNTAX = str.maketrans('"\\{}', "'/()")
 """Replacements for the characters that would damage the run record, into which the script pastes a step's title."""
@@ -360,7 +361,10 @@ def _find_calls(text: str) -> list[str]:
 @cache
 def _load_functions() -> dict[str, str]:
     directory = resources.files(__package__).joinpath("plan_functions")
-    text = "\n".join(directory.joinpath(f"{name}.sh").read_text(encoding="utf-8") for name in _FUNCTION_FILES)
+    files = [directory.joinpath(f"{name}.sh") for name in _FUNCTION_FILES]
+    rule_files = [file for file in resources.files("harness.procedures.rules").iterdir() if file.name.endswith(".sh")]
+    files += sorted(rule_files, key=lambda file: file.name)
+    text = "\n".join(file.read_text(encoding="utf-8") for file in files)
     text = text.replace("@PRINT_BACKUP@\n", textwrap.indent(PRINT_BACKUP, "    "))
     text = text.replace("@PROBE_SCRIPT@\n", textwrap.indent(PROBE_SCRIPT, "    "))
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}

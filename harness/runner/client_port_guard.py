@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from harness.cluster import ClusterView
-from harness.cluster.client_ports import problems
-from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.executor import Executor
 from harness.procedures.plan import Plan
+from harness.procedures.rules import client_ports
+from harness.procedures.rules.queries import is_running_member
 from harness.procedures.steps import ConfirmEnd, Remove, RollNextPod, Step
 from harness.procedures.steps.base import Problem
-from harness.procedures.steps.client_ports import probe_members
-from harness.procedures.steps.file_guard import is_running_member
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
-from harness.procedures.steps.warnings import report_warning
 
 
 class ClientPortGuard:
@@ -33,22 +28,9 @@ class ClientPortGuard:
         """Return the problem that blocks ``step``, or None."""
         if not _needs_check(step, view, is_first_change=is_first_change):
             return None
-        probes = self._probe(view)
-        if unchecked := problems.describe_unchecked_ports(view, probes):
-            report_warning(f"{unchecked} -> {problems.MANUAL_CHECK}")
-        found = problems.find_port_problems(view, probes)
-        self.blocked_hosts = tuple(problem.host for problem in found)
-        return Problem(found[0].seen, found[0].why, found[0].todo) if found else None
-
-    def _probe(self, view: ClusterView) -> Sequence[PortProbe]:
-        """Probe the remaining members. Include the old one only if necessary, because its ports may be blocked."""
-        probes = probe_members(self._executor, view, skipped_address=self._old_address)
-        # One member cannot test itself, and two cannot show whose firewall blocks the connections between them.
-        member_count = len({probe.target for probe in probes})
-        has_failed = any(probe.state is PortState.BLOCKED for probe in probes)
-        if self._old_address and (member_count < 2 or (member_count == 2 and has_failed)):
-            return problems.ignore_departing_member(probe_members(self._executor, view), self._old_address)
-        return probes
+        blocked = client_ports.find_blocked_members(self._executor, view, self._old_address)
+        self.blocked_hosts = tuple(blocked)
+        return next(iter(blocked.values()), None)
 
     def move_leaders(self, view: ClusterView) -> None:
         """Move the leaders off the members that failed the latest check, so that writes continue during the wait."""

@@ -455,13 +455,13 @@ class Runner:
         if remaining is None:
             return view
         if not self._has_changed_cluster:
-            raise Refused(remaining.seen, why=remaining.why, todo=remaining.todo)
+            raise Refused(remaining.message, why=remaining.why, todo=remaining.todo)
         todo = (
             f"{remaining.todo}; to continue from the current state: ovnswap resume"
             if remaining.todo
             else self._blocking_finding_advice()
         )
-        raise StepFailed(remaining.seen, why=remaining.why, todo=todo)
+        raise StepFailed(remaining.message, why=remaining.why, todo=todo)
 
     def _check_precondition(self, step: Step, view: ClusterView) -> tuple[Problem | None, ClusterView]:
         """Return the problem that blocks ``step``, or None, together with the view on which the step can act."""

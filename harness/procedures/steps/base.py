@@ -17,26 +17,14 @@ from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
+from harness.procedures.rules.base import Guard, find_problem
+from harness.procedures.rules.base import Problem as Problem  # noqa: PLC0414
 from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.procedures.steps.arguments import normalize_arguments
 from harness.util.quoting import word
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
 """Step classes by name, used to load saved plans."""
-
-
-@dataclass(frozen=True, slots=True)
-class Problem:
-    """The reason why a step must not run now.
-
-    ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix. ``fatal`` means that waiting
-    will not help.
-    """
-
-    seen: str
-    why: str = ""
-    todo: str = ""
-    fatal: bool = False
 
 
 class PlanPhase(Enum):
@@ -118,6 +106,8 @@ class Step:
     """
     writes: ClassVar[tuple[str, ...]] = ()
     """The resources that the step changes or verifies, in the same form as :attr:`reads`."""
+    guards: ClassVar[tuple[Guard, ...]] = ()
+    """The checks that :meth:`blocked` runs, in order. Those of the safety rules are in ``procedures/rules/``."""
 
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
@@ -191,7 +181,7 @@ class Step:
 
     def blocked(self, view: ClusterView) -> Problem | None:
         """Check the precondition. Return the problem that blocks the step, or None if the step may run."""
-        return None
+        return find_problem(self.guards, self, view)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         """Perform the action, and return the command's reply if there is one."""

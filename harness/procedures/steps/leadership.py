@@ -9,13 +9,13 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
-from harness.cluster.health import majority
 from harness.cluster.transfer_risk import can_transfer_stop_leader, select_databases
 from harness.cluster.unqueried import describe_missing_leader
 from harness.executor import Executor
+from harness.procedures.rules.others_healthy import check_restart_keeps_quorum as check_restart_keeps_quorum  # noqa: PLC0414
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._polling import poll_for
-from harness.procedures.steps.base import Goal, Problem
+from harness.procedures.steps.base import Goal
 from harness.procedures.steps.northd_handover import hand_over_before_stop
 from harness.procedures.steps.transfer import request_transfer as request_transfer  # noqa: PLC0414
 
@@ -24,21 +24,6 @@ SETTLE_TIMEOUT = 120.0
 
 Removing a pod can take a minute (bench/results.md).
 """
-
-
-def check_restart_keeps_quorum(view: ClusterView, host: str) -> Problem | None:
-    """Return a problem if restarting the member on ``host`` would lose quorum, or else None."""
-    for database in DATABASES:
-        hosts = health.member_hosts(view, database)
-        alive, quorum = len((health.live_hosts(view, database) - {host}).intersection(hosts)), majority(len(hosts))
-        if host in hosts and alive < quorum:
-            seen = (
-                f"{database}: without {host}, only {alive} of {len(hosts)} servers would be live, and quorum is "
-                f"{quorum}"
-            )
-            todo = "add a member first: ovnswap plan add SPARE"
-            return Problem(seen, why="restarting it would block all writes", todo=todo, fatal=True)
-    return None
 
 
 TRANSFER_TIMEOUT = 20.0

@@ -11,18 +11,19 @@ from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
 from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
 from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
-from harness.cluster.placement import find_unlabelled_members, is_reserved
-from harness.cluster.problem_tags import SetBy
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.rules import addresses_kept, member_files_kept, node_labeled
+from harness.procedures.rules.base import Guard
+from harness.procedures.rules.last_copy_kept import refuse_last_copy
+from harness.procedures.rules.queries import find_possible_memberships as find_possible_memberships  # noqa: PLC0414
+from harness.procedures.rules.queries import is_node_ready as is_node_ready  # noqa: PLC0414
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._daemonset_commands import DaemonSetCommands
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.file_guard import report_file_problems
-from harness.procedures.steps.repair import refuse_last_copy
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import tag
 
 BOOT_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for an unresponsive node before leaving its files in place."""
@@ -31,14 +32,13 @@ PROPAGATION_DELAY = 10.0
 """The time, in seconds on the executor's clock, to allow for changes by other tools to become visible."""
 
 
-def is_node_ready(view: ClusterView, name: str) -> bool:
-    """Return whether the node exists and is Ready."""
-    return any(node.name == name and node.ready for node in view.nodes)
-
-
-def find_possible_memberships(view: ClusterView, host: str) -> list[str]:
-    """Return the databases that may have ``host`` as a member, because the leader lists it or there is no leader."""
-    return [str(db) for db in DATABASES if (leader := view.leader(db)) is None or leader[1].entry_at(host)]
+def _check_pod_is_gone(step: ClearFiles, view: ClusterView) -> Problem | None:
+    pod = view.central_pod(step.node)
+    if pod is None or not is_node_ready(view, step.node):
+        return None
+    if step.address not in split_list(pod.env.get("NODE_IPS", "")):  # Such a pod exits before it creates a file.
+        return None
+    return Problem(f"pod {pod.name} is still on {step.node}", why="its servers would re-create the files")
 
 
 @dataclass(frozen=True)
@@ -68,6 +68,7 @@ class ClearFiles(Step):
     reads = ("raft of {0.address}",)
     writes = ("files {0.node}",)
     changed = "FILES-OTHER"
+    guards = (member_files_kept.in_both_databases, Guard(_check_pod_is_gone))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if view.knows(Fact.DIRECTORY):
@@ -87,19 +88,6 @@ class ClearFiles(Step):
         return not node_files.databases and all(
             problem.state is not FileState.UNREAD for problem in node_files.problems
         )
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if databases := find_possible_memberships(view, self.address):
-            return Problem(
-                f"{self.address} may still be a member of {' and '.join(databases)}",
-                why="a member's files contain its votes and acknowledged writes",
-                todo=f"remove it from both databases first: ovnswap plan remove {self.node}",
-            )
-        pod = view.central_pod(self.node)
-        is_listed = pod is not None and self.address in split_list(pod.env.get("NODE_IPS", ""))
-        if pod is not None and is_listed and is_node_ready(view, self.node):
-            return Problem(f"pod {pod.name} is still on {self.node}", why="its servers would re-create the files")
-        return None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
@@ -183,18 +171,7 @@ class ConfirmAddresses(Step):
         return (f"kubectl get deployment/{CENTRAL} -n {word(view.namespace)} -o jsonpath='{path}'",)
 
     def pending(self, view: ClusterView) -> str | None:
-        workload = view.workload(CENTRAL)
-        actual = split_list(workload.env.get("NODE_IPS", "")) if workload is not None else ()
-        if actual != self.addresses:
-            return (
-                f"NODE_IPS of {CENTRAL} is {join_list(actual) or 'empty'}: "
-                f"{gitops.describe_external_change(view.workload(CENTRAL))}"
-            )
-        for database in DATABASES:
-            hosts = health.member_hosts(view, database)
-            if missing := [address for address in self.addresses if address not in hosts]:
-                return f"{missing[0]} is no longer a member of {database}: it was removed outside this run"
-        return None
+        return addresses_kept.describe_difference(view, self.addresses)
 
 
 @dataclass(frozen=True)
@@ -276,18 +253,4 @@ class ConfirmEnd(ConfirmAddresses):
             if workload.name == CENTRAL and workload.replicas not in (None, len(self.addresses)):
                 seen = f"the replica count of {CENTRAL} is {workload.replicas} instead of {len(self.addresses)}"
                 return f"{seen}: {gitops.describe_external_change(workload)}"
-        return self._find_label_problem(view)
-
-    def _find_label_problem(self, view: ClusterView) -> str | None:
-        """Describe the first difference between the labeled nodes and the members, or return None."""
-        key, value = view.label
-        # The platform restores a reserved label, so the old node may keep it.
-        for node in view.labelled() if not is_reserved(key) else ():
-            if node.address not in self.addresses:
-                cause = gitops.describe_external_change(view.workload(CENTRAL))
-                return f"{node.name} has the label {key} again: {cause}"
-        if unlabelled := find_unlabelled_members(view, self.addresses):
-            name = unlabelled[0].name
-            text = f"member {name} lacks the label {key}={value}: it was removed outside this run"
-            return tag(text, SetBy("label_node", name))
-        return None
+        return node_labeled.describe_final_difference(view, self.addresses)

@@ -11,10 +11,13 @@ from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_
 from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
+from harness.procedures.rules import kick_quorum
+from harness.procedures.rules.files_intact import require_leader_files
+from harness.procedures.rules.queries import is_running_member
+from harness.procedures.rules.remaining_files import require_remaining_files
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
-from harness.procedures.steps.file_guard import is_running_member, require_leader_files, require_remaining_files
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
 from harness.procedures.steps.northd_handover import follow_leaders
 from harness.procedures.steps.projection import with_central_pods
@@ -122,19 +125,6 @@ class Backup(Step):
         return has_restarted or after.report(self.database, self.source) is None or self.satisfied(after)
 
 
-def _find_impaired_hosts(view: ClusterView, database: Database) -> set[str]:
-    """Return the members that lag or have another problem, and one of each two followers that cannot connect."""
-    if (leader := view.leader(database)) is None:
-        return set()
-    status = leader[1]
-    impaired = (entry for entry in status.servers if health.server_problems(view, database, entry, status))
-    hosts = {host_of(entry.address) for entry in impaired}
-    for first, second in health.unconnected_followers(view, database):
-        if host_of(first.address) not in hosts:
-            hosts.add(host_of(second.address))
-    return hosts
-
-
 @dataclass(frozen=True)
 class Remove(Removal, Goal):
     """Kick the server at ``address`` by its full ID, and wait until the removal is committed.
@@ -161,6 +151,7 @@ class Remove(Removal, Goal):
     reads = ("NODE_IPS confirmed",)
     writes = ("raft {0.database}",)
     changed = "REMOVE-ORDER"
+    guards = (kick_quorum.before_kick,)
 
     @property
     def safe_point(self) -> bool:  # type: ignore[override]
@@ -201,38 +192,6 @@ class Remove(Removal, Goal):
         if self.database is Database.NB:
             condition = f"{clean(self.address)} is no longer listed by the leader (do not wait for the followers)"
         return command_lines.in_pod(view, pod, kick), f"{status}  # {CONDITION_PREFIX}{condition}"
-
-    def _find_ignored_hosts(self, view: ClusterView) -> set[str]:
-        """Return the hosts whose health is ignored, which always include the old node.
-
-        Between the two kicks, the old node's pod fails its health check and is restarted, which also stops its server
-        in the other database. Waiting for an unhealthy member could therefore lose quorum. The step then requires only
-        that a majority of the remaining members is healthy.
-        """
-        is_listed = [self.address in health.member_hosts(view, database) for database in DATABASES]
-        if is_listed.count(True) != 1:
-            return {self.address}
-        remaining = set(health.member_hosts(view, self.database)) - {self.address}
-        live = remaining & health.live_hosts(view, self.database)
-        healthy = live - _find_impaired_hosts(view, self.database)
-        if 2 * len(healthy) <= len(remaining):
-            healthy = live  # Report the problem of a live member. The quorum check reports the others.
-        return {self.address} | (remaining - healthy)
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        problems = health.problems(view, self.database, ignore=self._find_ignored_hosts(view))
-        entry = self.entry(view)
-        if problems and (entry is not None or view.leader(self.database) is None):
-            return Problem(problems[0], why="a membership change requires a healthy cluster")
-        safe, members, live, needed = health.removal_keeps_quorum(view, self.database, self.address)
-        if safe:
-            return None
-        seen = f"{self.database}: after removing {self.address}: {members} members, {live} live, {needed} needed"
-        return Problem(
-            seen,
-            why="ovsdb-server would accept this kick, and the database would lose quorum",
-            todo="restore or replace the unresponsive members first",
-        )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         if not is_running_member(view, self.address):
@@ -315,7 +274,8 @@ class Remove(Removal, Goal):
         return sids[0] if len(sids) == 1 else entry.address
 
     def pending(self, view: ClusterView) -> str | None:
-        return health.removed_everywhere(view, self.database, self.address, ignore=self._find_ignored_hosts(view))
+        ignored = kick_quorum.find_ignored_hosts(view, self.database, self.address)
+        return health.removed_everywhere(view, self.database, self.address, ignore=ignored)
 
     def finish(self, executor: Executor, view: ClusterView) -> None:
         """Transfer the leadership of nb if the kick has left it with a new node that the active ovn-northd may lack.

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Pod, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
 from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
@@ -18,39 +18,19 @@ from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, check_conversion
+from harness.procedures.rules import recovery_needed, servers_stopped
+from harness.procedures.rules.recovery_needed import find_database_with_leader as find_database_with_leader  # noqa: PLC0414
+from harness.procedures.rules.servers_stopped import find_running_pod
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
+from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
 from harness.procedures.steps.documented import DeletePods
-from harness.procedures.steps.nodes import is_node_ready
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
 from harness.procedures.steps.restore import CompareBackup as CompareBackup  # noqa: PLC0414
 from harness.procedures.steps.restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import find_tag, tag
-
-
-def find_database_with_leader(view: ClusterView, databases: tuple[str, ...], founded: tuple[str, ...]) -> str | None:
-    """Return the first of ``databases`` that has a leader and therefore needs no recovery, or None.
-
-    Leaders of the clusters whose IDs are in ``founded`` are ignored. These clusters were bootstrapped on an empty
-    disk.
-    """
-    leaders = ((name, view.leader(Database(name))) for name in databases)
-    return next((name for name, leader in leaders if leader is not None and leader[1].cluster_id not in founded), None)
-
-
-def _find_running_pod(view: ClusterView) -> Pod | None:
-    """Return an ovn-central pod on a Ready node, if there is one. Its servers may have their files open."""
-    return next(
-        (
-            pod
-            for pod in view.pods_of(CENTRAL)
-            if is_node_ready(view, pod.node or "") and (pod.active or pod.terminating)
-        ),
-        None,
-    )
 
 
 def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *arguments: str) -> str:
@@ -119,6 +99,7 @@ class StopCentral(Step):
     heading = "stop ovn-central"
     done = "no ovn-central pod remains on a Ready node"
     phase = PlanPhase.RECOVER
+    guards = (recovery_needed.before_stopping,)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         bootstrapped = ("--", *self.founded) if self.founded else ()
@@ -145,17 +126,11 @@ class StopCentral(Step):
         central = view.workload(CENTRAL)
         return central is not None and central.replicas == 0 and self.pending(view) is None
 
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (recovered := find_database_with_leader(view, self.databases, self.founded)) is None:
-            return None
-        why = "the missing members have returned, so no recovery is needed"
-        return Problem(f"{recovered} has a leader again", why=why, todo="ovnswap status", fatal=True)
-
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.scale(CENTRAL, 0)
 
     def pending(self, view: ClusterView) -> str | None:
-        pod = _find_running_pod(view)
+        pod = find_running_pod(view)
         return f"pod {pod.name} is still on {pod.node}" if pod is not None else None
 
     def impact(self, forecast: Forecast) -> Impact:
@@ -191,6 +166,7 @@ class FoundCluster(Step):
     on_node = True
     unseen = True
     phase = PlanPhase.RECOVER
+    guards = (servers_stopped.on_all_nodes,)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         file = self.database.file
@@ -205,13 +181,6 @@ class FoundCluster(Step):
         set_aside = f"for f in {self.database.header}; do [ ! -e $f ] || mv $f $f.aside-$(date +%s); done"
         install = " && ".join((create, serve, check, keep_copy, set_aside, f"mv $d/new {file}"))
         return (_convert_on_node(view, self.node, self.directory, install, self.source or file, self.address),)
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (pod := _find_running_pod(view)) is None:
-            return None
-        return Problem(
-            f"pod {pod.name} is still running on {pod.node}", why="all servers of the old cluster must be stopped first"
-        )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
@@ -246,17 +215,13 @@ class SetOldAside(SetAside):
 
     bootstraps: bool = optional_field(default=False)
     call = ""
+    guards = (servers_stopped.on_own_node,)
 
     def _find_allowed_leaders(self, view: ClusterView) -> frozenset[str] | None:
         return None if self.bootstraps else super()._find_allowed_leaders(view)
 
     def satisfied(self, view: ClusterView) -> bool:
         return health.is_voter(view, self.database, self.address)
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (pod := view.central_pod(self.node)) is not None and is_node_ready(view, self.node):
-            return Problem(f"pod {pod.name} is still running on {self.node}", why="its servers have these files open")
-        return None
 
 
 @dataclass(frozen=True)

@@ -8,29 +8,32 @@ Kube-OVN's start script (dist/images/start-db.sh) rejoins the cluster if a datab
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.database_copy import reason_to_keep_files, unread_files
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.health import majority
-from harness.cluster.problem_tags import ProblemKind, StaleMembers
-from harness.cluster.unqueried import describe_missing_leader, is_unqueried_voter
-from harness.cluster.view import MemberStatus, ServerEntry
+from harness.cluster.unqueried import describe_missing_leader
+from harness.cluster.view import ServerEntry
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
+from harness.procedures.rules import member_files_kept, repair_healthy
+from harness.procedures.rules.base import Guard
+from harness.procedures.rules.last_copy_kept import refuse_last_copy as refuse_last_copy  # noqa: PLC0414
+from harness.procedures.rules.queries import find_full_id
+from harness.procedures.rules.queries import find_healthy_server as find_healthy_server  # noqa: PLC0414
+from harness.procedures.rules.queries import find_stale_entries as find_stale_entries  # noqa: PLC0414
+from harness.procedures.rules.repair_healthy import check_other_members as check_other_members  # noqa: PLC0414
+from harness.procedures.rules.repair_healthy import check_removal_keeps_quorum as check_removal_keeps_quorum  # noqa: PLC0414
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
+from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
-from harness.procedures.steps.leadership import check_restart_keeps_quorum, find_leader_hosts, transfer_leadership_away
+from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.manual import wait_for_pod_deletion
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import has_tag
 
 RECOVERY_TIMEOUT = 60.0
 """The time, in seconds on the executor's clock, to wait for unresponsive servers to recover.
@@ -40,26 +43,6 @@ It is short because the kubelet restarts crashed servers immediately.
 
 REMOVAL_TIMEOUT = 60.0
 """The time, in seconds on the executor's clock, to wait for a removal to be committed."""
-
-
-def find_healthy_server(view: ClusterView, database: Database, host: str) -> MemberStatus | None:
-    """Return the status of the server at ``host`` if it needs no repair, or else None.
-
-    A server needs no repair if its storage is healthy, and it is either a member of the authoritative cluster that
-    knows its leader or is being added to that cluster.
-    """
-    if (leader := view.leader(database)) is None:
-        return None
-    status = next((candidate for _, candidate in view.statuses(database) if host_of(candidate.address) == host), None)
-    if status is None or health.is_foreign(view, database, status) or status.storage not in (None, "ok"):
-        return None
-    if status.is_leader and any(status == rival for _, rival in health.rival_leaders(view, database)):
-        return None
-    adding = {joining.sid4 for joining in leader[1].adding} | {entry.sid4 for entry in leader[1].servers if entry.phase}
-    if status.server_id[:4] in adding:
-        return status
-    is_configured = any(entry.sid4 == status.server_id[:4] for entry in leader[1].entry_at(host))
-    return status if is_configured and status.is_member and status.has_leader else None
 
 
 def _runs_alone(view: ClusterView, database: Database, host: str) -> bool:
@@ -74,13 +57,6 @@ def _has_rejoined(view: ClusterView, database: Database, host: str) -> bool:
     return find_healthy_server(view, database, host) is not None and not _runs_alone(view, database, host)
 
 
-def find_stale_entries(view: ClusterView, database: Database, host: str) -> tuple[ServerEntry, ...]:
-    """Return the configured servers at ``host``, except for the healthy server that runs there."""
-    leader, healthy = view.leader(database), find_healthy_server(view, database, host)
-    entries = leader[1].entry_at(host) if leader is not None else ()
-    return tuple(entry for entry in entries if healthy is None or entry.sid4 != healthy.server_id[:4])
-
-
 def find_allowed_leaders(view: ClusterView, host: str) -> frozenset[str] | None:
     """Return the hosts that may be the leader while ``host`` has no database file, or None if any host may.
 
@@ -92,82 +68,6 @@ def find_allowed_leaders(view: ClusterView, host: str) -> frozenset[str] | None:
     address_lists = [view.node_ips, *(split_list(pod.env.get("NODE_IPS", "")) for pod in pods)]
     allowed = [frozenset(hosts[1:]) for hosts in address_lists if hosts[:1] == (host,)]
     return frozenset.intersection(*allowed) if allowed else None
-
-
-def check_other_members(
-    view: ClusterView, database: Database, host: str, rejoining_databases: tuple[str, ...] = ()
-) -> Problem | None:
-    """Return a problem if the members of ``database`` other than ``host`` are not healthy enough for a change.
-
-    Despite its name, ``rejoining_databases`` lists hosts. They are also going to rejoin, so their health is ignored.
-    """
-    stale = [StaleMembers(address) for address in (host, *rejoining_databases)]
-    problems = [
-        problem
-        for problem in health.problems(view, database, ignore=(host, *rejoining_databases))
-        if not has_tag(problem, *stale)
-    ]
-    if (leader := view.leader(database)) is not None and not leader[1].removing:
-        changing = [server.address for server in leader[1].adding] + [
-            server.address for server in leader[1].servers if server.phase
-        ]
-        # The pending changes concern only the ignored hosts.
-        if all(host_of(address) in (host, *rejoining_databases) for address in changing):
-            problems = [problem for problem in problems if not has_tag(problem, ProblemKind.CHANGE_PENDING)]
-    why = "a member can be removed or restarted only while all other members are healthy"
-    return Problem(problems[0], why=why) if problems else None
-
-
-def _find_full_id(entry: ServerEntry, addresses: Mapping[str, str]) -> str | None:
-    """Return the only server ID in ``addresses`` that matches ``entry``, or None.
-
-    The host must match too, because another member's ID may start with the same four digits.
-    """
-    host = host_of(entry.address)
-    matching = [sid for sid, address in addresses.items() if sid.startswith(entry.sid4) and host_of(address) == host]
-    return matching[0] if len(matching) == 1 else None
-
-
-def check_removal_keeps_quorum(
-    view: ClusterView, database: Database, removed_servers: Iterable[ServerEntry]
-) -> Problem | None:
-    """Return a problem if the live members would not form a quorum after the removal of ``removed_servers``."""
-    removed = {(entry.sid4, entry.address) for entry in removed_servers}
-    remaining = [entry for entry in health.members(view, database) if (entry.sid4, entry.address) not in removed]
-    responding = {
-        status.server_id: status.address
-        for _, status in view.statuses(database)
-        if status.is_member and status.has_leader
-    }
-    alive = sum(_find_full_id(entry, responding) is not None for entry in remaining)
-    if remaining and alive >= majority(len(remaining)):
-        return None
-    seen = (
-        f"{database}: {alive} of the {len(remaining)} remaining servers "
-        f"{'is' if alive == 1 else 'are'} live, and quorum "
-        f"is {majority(len(remaining)) if remaining else 1}"
-    )
-    return Problem(seen, why="the database would lose quorum", todo="restore the other members first")
-
-
-def refuse_last_copy(executor: Executor, view: ClusterView, node: str, databases: tuple[Database, ...]) -> None:
-    """Raise :class:`StepFailed` if ``node`` has rows that the leader's cluster lacks, or files that cannot be read."""
-    files = cache(executor.files)
-    unread = unread_files(view, files(node), databases)
-    if any(problem.name in ("", *(database.file for database in databases)) for problem in unread):
-        rename = command_lines.set_aside(word(view.directory), *databases)
-        raise StepFailed(
-            f"failed to read the database files on {node}: {'; '.join(map(str, unread))}",
-            why="their content is unknown, so they were left in place",
-            todo=f"fix this error, then rerun this command; to discard their data instead, first run on {node}: "
-            f"{rename}",
-        )
-    # A file that was read after the view can appear to be ahead of the leader, so confirm with a new view.
-    if reason_to_keep_files(view, files, node, databases) and (
-        seen := reason_to_keep_files(executor.view(), files, node, databases)
-    ):
-        todo = "run ovnswap status, which shows how to keep the running data and how to recover from this copy"
-        raise StepFailed(seen, why="they may be the last copy of the data", todo=todo)
 
 
 @dataclass(frozen=True)
@@ -215,6 +115,7 @@ class RemoveStale(Goal):
     undone = "a removed server cannot rejoin with its old ID; the next steps add it as a new server"
     done = "{0.database} lists no stale or damaged server at {0.address}"
     phase = PlanPhase.KICK
+    guards = (repair_healthy.before_kick,)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = command_lines.find_leader_pod_name(view, self.database)
@@ -237,25 +138,10 @@ class RemoveStale(Goal):
     def _find_server_id(self, view: ClusterView, entry: ServerEntry) -> str:
         """Return the ID that the server reports. Fall back to its short ID if unique, or else to its address."""
         reported = {status.server_id: status.address for _, status in view.statuses(self.database)}
-        if full_id := _find_full_id(entry, reported):
+        if full_id := find_full_id(entry, reported):
             return full_id
         same_prefix = [member for member in health.members(view, self.database) if member.sid4 == entry.sid4]
         return entry.address if len(same_prefix) > 1 else entry.sid4
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        report = view.report(self.database, self.node)
-        if report is not None and report.query_failed and is_unqueried_voter(view, report):
-            return Problem(
-                f"exec failed on {self.node}, but its {self.database} server still votes: {report.error}",
-                why="the kick would remove a member that may be healthy",
-                todo=f"restore access to the kubelet on {self.node}",
-            )
-        # Stale IDs on other hosts must not block this removal.
-        with_stale_ids = tuple(health.duplicate_hosts(view, self.database))
-        problem = check_other_members(view, self.database, self.address, (*with_stale_ids, *self.down))
-        return problem or check_removal_keeps_quorum(
-            view, self.database, find_stale_entries(view, self.database, self.address)
-        )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         leader = view.leader(self.database)
@@ -277,7 +163,7 @@ class RemoveStale(Goal):
         if host_of(leader[1].address) == self.address and stale[0].is_self:
             seen = f"{self.node} is still the leader of {self.database}: the leadership transfer failed"
             raise StepFailed(seen, todo="wait a minute, then rerun this command")
-        in_file = _find_full_id(stale[0], executor.configuration(self.database, leader[0]))
+        in_file = find_full_id(stale[0], executor.configuration(self.database, leader[0]))
         reply = executor.kick(self.database, leader[0], in_file or self._find_server_id(view, stale[0]))
         if not reply.ok:
             raise StepFailed(
@@ -326,6 +212,7 @@ class SetAside(Step):
     on_node = True
     phase = PlanPhase.KICK
     call = "set_aside {0.database} {0.node} {0.address}"
+    guards: ClassVar[tuple[Guard, ...]] = (member_files_kept.in_one_database,)
 
     @property
     def names(self) -> tuple[str, str]:
@@ -364,17 +251,6 @@ class SetAside(Step):
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return self.satisfied(view) or not set(files(self.node).names or ()).intersection(self.names)
 
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (leader := view.leader(self.database)) is None:
-            return Problem(f"{self.database} has no leader", why="the server could not rejoin without one")
-        if leader[1].entry_at(self.address):
-            return Problem(
-                f"{self.address} is still a member of {self.database}",
-                why="a member's file contains its votes and acknowledged writes",
-                todo=f"kick that server first: ovnswap plan repair {self.node}",
-            )
-        return None
-
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         if not self.given_up:
@@ -412,6 +288,7 @@ class RestartPod(Step):
     heading = "restart the pod on {0.node}"
     done = "{0.node} has a new ovn-central pod"
     phase = PlanPhase.ROLL
+    guards = (repair_healthy.before_restart,)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = command_lines.find_pod_name(view, self.node)
@@ -424,10 +301,6 @@ class RestartPod(Step):
     def satisfied(self, view: ClusterView) -> bool:
         return all(_has_rejoined(view, Database(name), self.address) for name in self.databases)
 
-    def blocked(self, view: ClusterView) -> Problem | None:
-        problems = (check_other_members(view, database, self.address, self.following) for database in DATABASES)
-        return next(filter(None, problems), None) or check_restart_keeps_quorum(view, self.address)
-
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         transfer_leadership_away(executor, self.node)
         view = executor.view()
@@ -435,7 +308,7 @@ class RestartPod(Step):
         if self.satisfied(view) or pod is None or pod.terminating:
             return Reply(0, "the pod has already restarted")
         if (problem := self.blocked(view)) is not None:
-            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo or "rerun this command")
+            raise StepFailed(problem.message, why=problem.why, todo=problem.todo or "rerun this command")
         executor.delete_pod(pod.name)
         return wait_for_pod_deletion(executor, (pod.name,), self.deadline)
 

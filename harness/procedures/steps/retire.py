@@ -14,10 +14,12 @@ from typing import ClassVar
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import lookup_arguments
 from harness.executor import Capability, Executor, NodeCommands, Reply
+from harness.procedures.rules import retire_non_member
+from harness.procedures.rules.base import Guard
+from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, Problem, Step, require_node_arguments
 from harness.procedures.steps.manual import DeleteNode, Drain, require_node_commands
-from harness.procedures.steps.nodes import find_possible_memberships, is_node_ready
 from harness.util.quoting import clean, word
 
 MANUAL_ACTION_TIMEOUT = 3600.0
@@ -28,15 +30,6 @@ LEFTOVER_PATHS = (
     *("/etc/cni/net.d/00-kube-ovn.conflist", "/etc/cni/net.d/01-kube-ovn.conflist"),
 )
 """The paths, other than the databases, that Kube-OVN leaves on a node according to its documentation."""
-
-
-def _check_not_member(view: ClusterView, address: str) -> Problem | None:
-    """Return a problem if ``address`` may still be a member of a database."""
-    if not (databases := find_possible_memberships(view, address)):
-        return None
-    seen = f"{address} may still be a member of {' and '.join(databases)}"
-    why = "its servers would remain as dead members, so the next failure could lose quorum"
-    return Problem(seen, why=why, todo=f"remove it from both databases first: ovnswap plan remove {address}")
 
 
 def _get_lab_commands(executor: Executor) -> NodeCommands | None:
@@ -52,9 +45,7 @@ class DrainNode(Drain, Goal):
     line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and kubectl drain has finished"
     impact = Step.impact  # The node no longer has a member, so quorum is not affected.
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        return _check_not_member(view, self.address)
+    guards = (retire_non_member.in_both_databases,)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         return super().act(executor, view) if _get_lab_commands(executor) is not None else None
@@ -81,6 +72,7 @@ class StopMachine(Goal):
     heading = "stop and clean {0.node}"
     done = "{0.node} is NotReady, and Kube-OVN's files are removed, except for the renamed databases"
     on_node = True
+    guards = (retire_non_member.in_both_databases,)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         crictl = command_lines.on_node(self.node, self.address, "crictl rm -f $(crictl ps -q --name openvswitch)")
@@ -92,9 +84,6 @@ class StopMachine(Goal):
 
     def undo(self, view: ClusterView) -> str:
         return f"systemctl start kubelet  # on {clean(self.node)}; Kube-OVN's pods re-create their files"
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        return _check_not_member(view, self.address)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         require_node_arguments(self, view)
@@ -141,17 +130,19 @@ class RemoveChassis(Step):
         return Reply(0, reply.text or "no chassis found")
 
 
+def _check_kubelet_stopped(step: ForgetNode, view: ClusterView) -> Problem | None:
+    if is_node_ready(view, step.node):
+        return Problem(f"the kubelet on {step.node} is still running", why="it would register the node again")
+    return None
+
+
 @dataclass(frozen=True)
 class ForgetNode(DeleteNode):
     """Delete the Node object of a machine that has left both databases and is stopped."""
 
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
     impact = Step.impact
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if is_node_ready(view, self.node):
-            return Problem(f"the kubelet on {self.node} is still running", why="it would register the node again")
-        return _check_not_member(view, self.address)
+    guards = (Guard(_check_kubelet_stopped), retire_non_member.in_both_databases)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (lab := _get_lab_commands(executor)) is not None:

@@ -10,7 +10,7 @@ They use three mechanisms (see fake_kube/README.md):
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -22,6 +22,7 @@ from harness.cluster import (
     DATABASES,
     ClusterView,
     Fact,
+    Node,
     Pod,
     Workload,
     gitops,
@@ -30,21 +31,30 @@ from harness.cluster import (
     rollout_order,
     saved_fields,
 )
-from harness.cluster.addresses import join_list, split_list
+from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.placement import is_reserved
-from harness.cluster.problem_tags import SetBy
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
+from harness.procedures.rules import (
+    address_listed,
+    new_node_first,
+    node_labeled,
+    old_pod_last,
+    others_healthy,
+    resume_updated,
+    scale_in_surplus,
+)
+from harness.procedures.rules.base import Guard, for_each, only_if
+from harness.procedures.rules.files_intact import require_intact_files
+from harness.procedures.rules.remaining_files import require_remaining_files
+from harness.procedures.rules.scale_in_surplus import build_surplus_test
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps._leader_check import recheck_leaders
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
 from harness.procedures.steps.documented import Scale
-from harness.procedures.steps.file_guard import require_intact_files, require_remaining_files
 from harness.procedures.steps.leadership import (
     SETTLE_TIMEOUT,
     KeepTogether,
-    check_restart_keeps_quorum,
     transfer_leadership_away,
 )
 from harness.procedures.steps.projection import (
@@ -53,11 +63,9 @@ from harness.procedures.steps.projection import (
     projected_time,
     with_central_pods,
 )
-from harness.procedures.steps.surplus_test import build_surplus_test
 from harness.procedures.steps.transfer import postpone_slow_transfers
 from harness.util.phrases import count_noun
 from harness.util.quoting import word
-from harness.util.tagged_text import tag
 
 
 @dataclass(frozen=True)
@@ -187,6 +195,7 @@ class ResumeRollout(Step):
     reads = ("pods ovn-central",)
     writes = ("paused",)
     changed = "BRAKES-LEFT"
+    guards = (resume_updated.before_resuming,)
 
     def called(self, now: ClusterView, *, first: bool) -> str:
         return "resume" if self.workload == CENTRAL else ""
@@ -202,17 +211,6 @@ class ResumeRollout(Step):
     def satisfied(self, view: ClusterView) -> bool:
         workload = view.workload(self.workload)
         return workload is not None and not workload.paused
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        workload = view.workload(self.workload)
-        outdated = rollout_order.outdated_pods(view, workload) if workload is not None else ()
-        if running := [pod for pod in outdated if pod.node]:  # An unscheduled pod has no server to restart.
-            names = ", ".join(pod.name for pod in running)
-            return Problem(
-                f"some pods still use the old template: {names}",
-                why="resuming would restart them without Raft health checks",
-            )
-        return None
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.resume(self.workload)
@@ -247,6 +245,7 @@ class KeepPodForLast(Step):
     reads = ("labels",)
     writes = ("raft nb", "raft sb", "pods ovn-central")
     changed = "LEAVER-EARLY"
+    guards = (others_healthy.before_restarts,)
 
     def older(self, view: ClusterView) -> tuple[Pod, ...]:
         """Return the pods that the rollout would delete after the pod on ``node`` without deletion costs.
@@ -298,14 +297,6 @@ class KeepPodForLast(Step):
             return has_cost
         return kept_pod.ready and (has_cost or not rollout_order.may_have_deletion_cost(view)) and not self.older(view)
 
-    def blocked(self, view: ClusterView) -> Problem | None:
-        problems, kept_pod = health.all_problems(view), view.central_pod(self.node)
-        if not problems and kept_pod is not None and not kept_pod.ready:  # The node may have just rebooted.
-            return Problem(f"pod {kept_pod.name} is not Ready", why="a rollout deletes NotReady pods first")
-        return (
-            Problem(problems[0], why="a pod can be restarted only while all servers are healthy") if problems else None
-        )
-
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (kept_pod := view.central_pod(self.node)) is None:
             return
@@ -321,53 +312,6 @@ class KeepPodForLast(Step):
         return Impact(forecast.worst_restart() if restarts_pods else forecast, forecast)
 
 
-def _check_node_label(view: ClusterView, node: str, *, listed: bool, member: bool, labelled: bool) -> Problem | None:
-    """Return a problem if the label on ``node`` contradicts both NODE_IPS and the Raft membership."""
-    key = view.label[0]
-    if listed and member and not labelled and not is_reserved(key):
-        return _describe_lost_label(view, node)
-    if labelled and not listed and not member and not is_reserved(key):
-        seen = f"{node} has the label {key}, but is not a member"
-        todo = f"kubectl label node {word(node)} {word(f'{key}-')}, then rerun this command"
-        return Problem(seen, "a member's pod could be scheduled there and fail to start", todo, fatal=True)
-    return None
-
-
-def _describe_lost_label(view: ClusterView, node: str) -> Problem:
-    """Return the problem of a member without the label. It is not fatal if the platform may restore the label."""
-    key, value = view.label
-    return Problem(
-        tag(f"member {node} no longer has the label {key}", SetBy("label_node", node)),
-        why="its pod cannot be scheduled",
-        todo=f"kubectl label node {word(node)} {word(f'{key}={value}')}, then rerun this command",
-        fatal=not is_reserved(key),
-    )
-
-
-def _check_member_label(view: ClusterView, pod: Pod) -> Problem | None:
-    """Return a problem if ``pod`` runs a remaining member, and its replacement could not be scheduled on that node."""
-    node = view.node(pod.node or "")
-    if node is None or node.address not in view.node_ips or node in view.labelled():
-        return None
-    return _describe_lost_label(view, node.name)
-
-
-def _check_member_can_return(view: ClusterView, workload: Workload, pod: Pod) -> Problem | None:
-    """Return a problem if ``pod`` runs a member, and an updated pod could not be scheduled or started in its place."""
-    listed = split_list(workload.env.get("NODE_IPS", ""))
-    if pod.address in listed:
-        return _check_member_label(view, pod)
-    if pod.address not in health.all_member_hosts(view):
-        return None
-    return Problem(
-        f"the pod at {pod.address} would be replaced next, but NODE_IPS of {CENTRAL} ({join_list(listed)}) does not "
-        "list it",
-        why=f"{gitops.describe_external_change(workload)}, and the member's new pod would never start",
-        todo="find and stop the tool that sets NODE_IPS, then rerun this command",
-        fatal=True,
-    )
-
-
 def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_hosts: tuple[str, ...] = ()) -> None:
     """Transfer leadership away from ``pod``, delete it, and wait until all servers are healthy again."""
     transfer_leadership_away(executor, pod.node, isolated_hosts)
@@ -377,8 +321,8 @@ def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_h
             return False
         require_intact_files(executor, view, pod)
         view = executor.view()  # Checking a large file can take a minute.
-        if problem := _check_member_label(view, pod):
-            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
+        if problem := node_labeled.of_deleted_pod.check(None, view, pod):
+            raise StepFailed(problem.message, why=problem.why, todo=problem.todo)
         return not health.all_problems(view)
 
     # Check again, because another member may have failed during the leadership transfer.
@@ -421,6 +365,46 @@ def _find_tied_nodes(view: ClusterView, victim: Pod) -> list[str]:
     return [pod.node for pod in rollout_order.tied_pods(view, victim) if pod.node is not None]
 
 
+def _list_rolled_pods(step: RollNextPod, view: ClusterView) -> Iterable[Pod]:
+    """Return the pods that the rollout may delete next."""
+    central = view.workload(CENTRAL)
+    return rollout_order.next_victims(view, central) if central is not None else ()
+
+
+def _list_nodes_without_ready_pod(step: RollNextPod, view: ClusterView) -> list[Node]:
+    """Return the nodes on which a new pod could be scheduled, except the old node."""
+    taken = {pod.node for pod in view.pods_of(CENTRAL) if pod.active and pod.ready}
+    others = [node for node in view.nodes if node.address != step.leaver and node.name != step.last]
+    return [node for node in others if node.name not in taken]
+
+
+def _check_replica_count(step: RollNextPod, view: ClusterView, node: Node) -> Problem | None:
+    """Return a problem if the active pods use all replicas and none of them can run on the member ``node``."""
+    if node.address not in view.node_ips or not node.ready or node.address not in health.all_member_hosts(view):
+        return None
+    central = view.workload(CENTRAL)
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+    if central is None or len(pods) < central.replicas or any(pod.node in (None, node.name) for pod in pods):
+        return None
+    seen = f"{CENTRAL} has too few replicas to run a pod on {node.name}: {gitops.describe_external_change(central)}"
+    todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, then rerun this command"
+    return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
+
+
+def _is_rolled_member_returning(step: RollNextPod, view: ClusterView, pod: Pod) -> bool:
+    """Return whether ``pod`` runs a member whose next pod must start. A restarting server still counts as a member."""
+    if pod.address not in health.all_member_hosts(view) or pod.address == step.leaver:
+        return False
+    is_unlabeled_by_plan = pod.node == step.last and pod.address in view.node_ips
+    return not is_unlabeled_by_plan
+
+
+_PLACEMENT = for_each(_list_nodes_without_ready_pod, node_labeled.of_node, Guard(_check_replica_count))
+"""The check that a member's new pod would be created, and could be scheduled and started."""
+_CAN_RETURN = (address_listed.of_deleted_pod, node_labeled.of_deleted_pod)
+_ROLLED_MEMBER_CAN_RETURN = only_if(_is_rolled_member_returning, *_CAN_RETURN)
+
+
 @dataclass(frozen=True)
 class RollNextPod(Step):
     """Resume the paused rollout until it has replaced one pod, then pause it and wait until Raft is healthy.
@@ -453,6 +437,17 @@ class RollNextPod(Step):
     reads = ("env ovn-central", "labels")
     writes = ("raft nb", "raft sb", "pods ovn-central", "NODE_IPS confirmed", "paused")
     changed = "POD-SKIPPED"
+    guards = (
+        _PLACEMENT,
+        others_healthy.before_roll,
+        for_each(
+            _list_rolled_pods,
+            old_pod_last.of_deleted_pod,
+            new_node_first.of_deleted_pod,
+            others_healthy.quorum_without_rolled_pod,
+            _ROLLED_MEMBER_CAN_RETURN,
+        ),
+    )
 
     def done_when(self, view: ClusterView) -> str:
         condition = (
@@ -539,47 +534,11 @@ class RollNextPod(Step):
         return self.stage(view) is RolloutStage.HELD and self.pending(view) is None
 
     def blocked(self, view: ClusterView) -> Problem | None:
-        if (workload := view.workload(CENTRAL)) is None:
+        if view.workload(CENTRAL) is None:
             return Problem(f"deployment/{CENTRAL} not found", fatal=True)
         if self.stage(view) is not RolloutStage.OUTDATED:
-            return None
-        if problem := self._check_placement(view):
-            return problem
-        # If the old node's pod is kept for last, that node must be healthy like any other member. It may have lost its
-        # files and be rejoining as a new server, and no pod may be deleted until it has done so.
-        ignore = {self.newcomer, "" if self.last else self.leaver} - {""}
-        if not self.accept_stall and (problems := health.all_problems(view, ignore=ignore)):
-            return Problem(problems[0], why="a pod can be restarted only while all other servers are healthy")
-        updated = [pod for pod in view.pods_of(CENTRAL) if pod.active and rollout_order.is_updated(pod, workload)]
-        if waiting := [pod for pod in updated if not pod.ready and pod.node is not None]:
-            return Problem(f"pod {waiting[0].name} is not Ready yet")
-        objections = (
-            self._check_victim(view, workload, victim) for victim in rollout_order.next_victims(view, workload)
-        )
-        return next(filter(None, objections), None)
-
-    def _check_placement(self, view: ClusterView) -> Problem | None:
-        """Return a problem if a member's new pod would not be created, or could not be scheduled or started."""
-        pods, members = [pod for pod in view.pods_of(CENTRAL) if pod.active], health.all_member_hosts(view)
-        taken, placed = {pod.node for pod in pods if pod.ready}, view.labelled()
-        for node in view.nodes:
-            listed, labelled, member = node.address in view.node_ips, node in placed, node.address in members
-            if node.name in taken or self.leaver == node.address or self.last == node.name:
-                continue
-            if problem := _check_node_label(view, node.name, listed=listed, member=member, labelled=labelled):
-                return problem
-            if listed and member and node.ready and (problem := self._check_replica_count(view, node.name, pods)):
-                return problem
-        return None
-
-    def _check_replica_count(self, view: ClusterView, node: str, pods: list[Pod]) -> Problem | None:
-        """Return a problem if the active ``pods`` use all replicas and none of them can run on the member ``node``."""
-        central = view.workload(CENTRAL)
-        if central is None or len(pods) < central.replicas or any(pod.node in (None, node) for pod in pods):
-            return None
-        seen = f"{CENTRAL} has too few replicas to run a pod on {node}: {gitops.describe_external_change(central)}"
-        todo = f"{Scale(CENTRAL, len(pods) + 1).commands(view)[0]}, then rerun this command"
-        return Problem(seen, "that member cannot run without a pod", todo, fatal=True)
+            return None  # The pod is already deleted, so the step only has to pause the rollout.
+        return super().blocked(view)
 
     def _is_kept_pod_lost(self, view: ClusterView) -> bool:
         """Return whether the old node's pod was deleted too early, so that the new pod has no node to run on.
@@ -593,34 +552,6 @@ class RollNextPod(Step):
             return bool(pod.address and listed) and pod.address not in listed
         occupied = {pod.node for pod in view.pods_of(CENTRAL) if pod.active}
         return None in occupied and all(node.name in occupied for node in view.labelled())
-
-    def _check_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
-        """Return a problem if ``victim``, which the rollout may delete next, must not be deleted now."""
-        early = victim.node == self.last and self.number != self.total
-        if early and not rollout_order.is_deleted_last(view, workload, self.last):
-            return Problem(
-                f"the pod on {self.last} would be deleted before the others",
-                why="its replacement could not be scheduled, so the rollout would stall with the old addresses on "
-                "the other pods",
-                todo=f"delete one {CENTRAL} pod other than {victim.name} (kubectl delete pod -n "
-                f"{word(view.namespace)} POD), wait until its replacement is Ready, then rerun this command",
-            )
-        host = victim.address
-        if host is None or host not in health.all_member_hosts(view):  # A restarting server still counts as a member.
-            return None
-        if self.newcomer not in ("", host) and not all(health.is_voter(view, db, self.newcomer) for db in DATABASES):
-            return Problem(  # The member's pod is not Ready, and the rollout deletes such pods first.
-                f"the pod of member {victim.node} would be replaced before the new node's pod",
-                why="members can be restarted only after the new node is a voter",
-                todo="wait until every member's pod is Ready",
-            )
-        if not self.accept_stall and (problem := check_restart_keeps_quorum(view, host)):
-            return problem
-        if host == self.leaver:
-            return None
-        if victim.node == self.last and host in view.node_ips:
-            return None  # The plan has removed the label of the old node.
-        return _check_member_can_return(view, workload, victim)
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         min_ready = (
@@ -729,8 +660,8 @@ class RollNextPod(Step):
 
         Restarting a leader causes an election, after which the hosts in ``apart`` may lead one database each.
         """
-        if problem := self._check_placement(view):
-            raise StepFailed(problem.seen, why=problem.why, todo=problem.todo)
+        if problem := _PLACEMENT.check(self, view):
+            raise StepFailed(problem.message, why=problem.why, todo=problem.todo)
         if self._is_kept_pod_lost(view):
             raise StepFailed(
                 f"the pod on {self.last} was deleted before the others",
@@ -801,6 +732,12 @@ def _await_health(executor: Executor, can_delete: Callable[[], bool]) -> None:
     executor.wait(can_delete, SETTLE_TIMEOUT, "all other servers to be healthy")
 
 
+def _check_workload_exists(step: Scale, view: ClusterView) -> Problem | None:
+    if view.workload(step.workload) is None:
+        return Problem(f"deployment/{step.workload} not found", fatal=True)
+    return None
+
+
 @dataclass(frozen=True)
 class ScaleIn(Scale):
     """Scale down after verifying that the deleted pod would not be that of a live member.
@@ -814,26 +751,12 @@ class ScaleIn(Scale):
     ends_itself = False
     call = "scale_in {0.replicas}"
     changed = "REMOVE-ORDER"
+    guards = (Guard(_check_workload_exists), scale_in_surplus.before_scaling)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         """Return a command that first waits until a scale-down would delete only surplus pods."""
         (scale,) = super().commands(view)
         return (f"until {build_surplus_test(view.namespace, self.workload, self.replicas)}; do sleep 5; done; {scale}",)
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (workload := view.workload(self.workload)) is None:
-            return Problem(f"deployment/{self.workload} not found", fatal=True)
-        live = {host for database in DATABASES for host in health.live_hosts(view, database)}
-        victims = rollout_order.scale_in_victims(view, workload) if self.replicas < workload.replicas else ()
-        for pod in victims:
-            if pod.address in live:
-                return Problem(
-                    f"scaling would delete pod {pod.name} on {pod.node}",
-                    why="its server is a live member",
-                    todo="do not scale the Deployment manually",
-                )
-        # An unscheduled pod is always deleted first.
-        return self._check_remaining_pods(view) if any(pod.node is not None for pod in victims) else None
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         # A member can fail just before Kubernetes selects a pod. Among NotReady pods, the lowest cost is deleted first.
@@ -843,19 +766,6 @@ class ScaleIn(Scale):
                 if pod.node is not None and pod.address not in view.node_ips:
                     executor.annotate_pod(pod.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
         super().act(executor, view)
-
-    def _check_remaining_pods(self, view: ClusterView) -> Problem | None:
-        """Return a problem if the NotReady pod of a remaining member could be deleted instead of a surplus pod."""
-        remaining = {node.address for node in view.labelled()} & {*view.node_ips} & health.all_member_hosts(view)
-        pods = [pod for pod in view.pods_of(self.workload) if pod.active]
-        at_risk = [pod for pod in pods if pod.address in remaining and not pod.ready]
-        if not at_risk or all(pod.address in remaining for pod in pods):
-            return None
-        return Problem(
-            f"scaling could delete pod {at_risk[0].name} on {at_risk[0].node}, because it is not Ready",
-            why="its node remains a member, and would be left without a pod",
-            todo="wait until that pod is Ready, then rerun this command",
-        )
 
     def pending(self, view: ClusterView) -> str | None:
         """Return None once the extra pod is deleted, or else a description of the wait.
@@ -871,6 +781,19 @@ class ScaleIn(Scale):
 
     def impact(self, forecast: Forecast) -> Impact:
         return Impact(forecast, forecast)  # The precondition ensures that no live member loses its pod.
+
+
+def _list_scaled_pods(step: MakeRoom, view: ClusterView) -> Iterable[Pod]:
+    """Return the pods that the scale-down may delete."""
+    workload = view.workload(step.workload)
+    return rollout_order.scale_in_victims(view, workload) if workload is not None else ()
+
+
+def _is_scaled_member_returning(step: MakeRoom, view: ClusterView, pod: Pod) -> bool:
+    return step.workload == CENTRAL and bool(pod.address) and pod.address != step.leaver
+
+
+_SCALED_MEMBER_CAN_RETURN = only_if(_is_scaled_member_returning, *_CAN_RETURN)
 
 
 @dataclass(frozen=True)
@@ -891,22 +814,11 @@ class MakeRoom(Scale):
     ends_itself = False
     call = "make_room {0.replicas} {0.leaver}"
     phase = PlanPhase.ROLL
-
-    def blocked(self, view: ClusterView) -> Problem | None:
-        if (workload := view.workload(self.workload)) is None:
-            return Problem(f"deployment/{self.workload} not found", fatal=True)
-        if problems := health.all_problems(view, ignore=(self.leaver,)):
-            return Problem(problems[0], why="a pod can be restarted only while all other servers are healthy")
-        objections = (self._check_victim(view, workload, pod) for pod in rollout_order.scale_in_victims(view, workload))
-        return next(filter(None, objections), None)
-
-    def _check_victim(self, view: ClusterView, workload: Workload, victim: Pod) -> Problem | None:
-        if not victim.address:
-            return None
-        problem = check_restart_keeps_quorum(view, victim.address)
-        if problem is not None or victim.address == self.leaver or self.workload != CENTRAL:
-            return problem
-        return _check_member_can_return(view, workload, victim)
+    guards = (
+        Guard(_check_workload_exists),
+        others_healthy.before_scaling,
+        for_each(_list_scaled_pods, others_healthy.quorum_without_scaled_pod, _SCALED_MEMBER_CAN_RETURN),
+    )
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (victim := self._find_scheduled_victim(view)) is not None:

@@ -11,8 +11,8 @@ from harness.cluster.addresses import host_of
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe, select_databases
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor
+from harness.procedures.rules.files_intact import require_leader_files
 from harness.procedures.steps._polling import POLL_INTERVAL, poll_for
-from harness.procedures.steps.file_guard import require_leader_files
 from harness.procedures.steps.northd_handover import Handover, follow_leaders, hand_over_northd_lock
 from harness.procedures.steps.warnings import report_warning
 

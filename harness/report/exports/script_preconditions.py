@@ -1,6 +1,6 @@
 """Add preconditions to the steps that an exported script runs as literal commands.
 
-Each precondition is a function in ``plan_functions`` that corresponds to the step's ``blocked`` method.
+Each precondition is a shell function that corresponds to one of the step's guards.
 """
 
 from __future__ import annotations

@@ -47,17 +47,6 @@ cannot_read_ips() (
   found=$(ips 2>&1) || query_failed "$found"
 )
 
-# confirm IPS: verify that NODE_IPS is still IPS, and that all are members.
-confirm() (
-  [ "$(ips)" = "$1" ] || fail "NODE_IPS is $(ips), expected $1"
-  for db in nb sb; do
-    members=$(ask "$db" | read_raft members)
-    for ip in $(echo "$1" | tr , ' '); do
-      echo "$members" | grep -qx "$ip" || fail "$ip is not a member of $db"
-    done
-  done
-)
-
 # confirm_end IPS NODE...: also verify OVN_DB_IPS, replicas, labels, health and
 # the client ports.
 confirm_end() (

@@ -92,42 +92,7 @@ release() {
 # resume: resume the rollout permanently. Refuse if outdated pods remain,
 # because they would restart without health checks.
 resume() (
-  old=$(old_pods)
-  [ -z "$old" ] || fail "cannot resume the rollout with outdated pods: $old"
-  until_so 60 'every pod to be updated' uncounted_pods && release
-)
-
-# uncounted_pods: print a reason to wait unless Kubernetes counts every
-# scheduled pod as updated. Unlike old_pods, it compares the whole template.
-uncounted_pods() (
-  rows=$(pods) || query_failed "$rows"
-  versions='{.metadata.generation} {.status.observedGeneration}'
-  state=$(central "$versions {.status.updatedReplicas}") ||
-    query_failed 'error: failed to read ovn-central'
-  # shellcheck disable=SC2086 # Word splitting is intended.
-  set -- $state
-  [ "$1" = "$2" ] || query_failed 'the status of ovn-central is not current'
-  [ "$(echo "$rows" | awk -F'|' '$2 && $7 == ""' | wc -l)" -le "${3:-0}" ] ||
-    echo 'the pod template has another change, so resuming would restart' \
-      'members without health checks -> create a new plan'
-)
-
-# scale_in_blocker REPLICAS: print a reason to wait if scaling down would delete
-# a Ready pod, or could delete the NotReady pod of a remaining member.
-# Kubernetes shrinks the largest ReplicaSet, and deletes unscheduled pods first.
-scale_in_blocker() (
-  rows=$(pods) || query_failed "$rows"
-  echo "$rows" | awk -F'|' -v n="$1" -v old=" $old_ips " '
-    $7 == "" && $5 == "True" && index(old, " " $3 " ") { is_old_ready = 1 }
-    $7 == "" { all++; size[$8 "|" $9]++; idle[$8 "|" $9] += $5 != "True" }
-    $7 == "" { ready += $5 == "True"; unscheduled += $2 == "" }
-    END {
-      for (set in size) if (size[set] > most) most = size[set]
-      for (set in size) if (size[set] == most && idle[set] < all - n)
-        { print "scaling down would delete a Ready pod"; exit }
-      if (ready - is_old_ready < n && unscheduled == 0)
-        print "too few pods are Ready"
-    }'
+  require_updated && release
 )
 
 # mark_old_pods: give the pods on the old nodes the lowest deletion cost. If a

@@ -26,12 +26,12 @@ kick() (
       ! member_states nb | grep -qFx "$2 live" || check_client_ports || exit
       check_remaining_files "$2" || exit
     fi
-    until_so 90 "$1" trouble_of "$1" "$2" || exit
+    await_kick_quorum "$1" "$2" || exit
     if [ "$1" = nb ]; then
       # After this kick, no ovn-northd could reach an sb leader on the old node.
       # Check again, because a member may have failed during the transfer.
       list_leaders
-      until_so 90 "$1" trouble_of "$1" "$2" || exit
+      await_kick_quorum "$1" "$2" || exit
     fi
     [ "$(echo "$server" | wc -l)" -eq 1 ] ||
       fail "two servers are configured at $2"

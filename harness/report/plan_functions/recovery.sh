@@ -1,15 +1,5 @@
 # Stop ovn-central for a recovery, and reset its clients afterwards.
 
-# running_pods [NODE]: print the ovn-central pods that remain on Ready nodes, or
-# only those on NODE.
-running_pods() (
-  live=$(live_nodes) || query_failed "$live"
-  rows=$(pods stopped) || query_failed "$rows"
-  echo "$rows" | awk -F'|' -v live="$live" -v node="$1" '
-    node != "" && $2 != node { next }
-    $2 && index(live, " " $2 " ") { print $1 " runs on " $2 }'
-)
-
 # failed_execs REPLIES: print kubectl's errors for Ready nodes, unless they show
 # that the container has stopped. The server on such a node may be running.
 failed_execs() (
@@ -26,21 +16,7 @@ failed_execs() (
 # one of the databases has a leader, unless it is in one of the given clusters,
 # which were bootstrapped after the data was lost.
 stop_central() (
-  rows=$(pods stopped) || fail "$rows"
-  for db in "$@"; do
-    [ "$db" != -- ] || break
-    [ -n "$rows" ] || break
-    replies=$(ask "$db")
-    errors='^(error: kubectl|Unable to connect|The connection)'
-    unknown=$(echo "$replies" | grep -E "$errors|Forbidden|Unauthorized")
-    [ -n "$unknown" ] || unknown=$(failed_execs "$replies")
-    [ -z "$unknown" ] || fail "failed to check for a leader of $db: $unknown"
-    # An interactive bash cannot parse a multi-line string inside "$(...)".
-    program='/^Cluster ID:/ { cluster = substr($4, 2, 36) }
-      /^Role: leader/ && index(made, " " cluster " ") == 0'
-    [ -z "$(echo "$replies" | awk -v made=" $* " "$program")" ] ||
-      fail "$db has a leader, so it does not need recovery"
-  done
+  require_no_leader "$@" || exit
   k scale deployment ovn-central --replicas=0 &&
     until_so 300 'ovn-central to stop' running_pods
 )

@@ -1,47 +1,5 @@
 # Check that deleting an ovn-central pod is safe.
 
-# label_problem: fail if a remaining member's node lacks the label, because its
-# next pod could not be scheduled. Also fail if an unrelated node has the label,
-# because a member's pod could be scheduled there.
-label_problem() (
-  rows=$(pods) || query_failed "$rows"
-  new=$(ips) && [ -n "$new" ] || query_failed 'error: failed to read NODE_IPS'
-  row='{.metadata.name} {.status.addresses[*].address}{";"}'
-  nodes=$(kubectl get node -l "$label" \
-    -o "jsonpath={range .items[*]}$row{end}" </dev/null) ||
-    query_failed 'error: failed to list the nodes'
-  program='
-    function is_old(ip) { return index(" " old " ", " " ip " ") }
-    function is_listed(ip) { return index("," new ",", "," ip ",") }
-    $7 == "" && $5 == "True" { occupied[$2] = 1 }
-    $7 == "" && $2 && is_listed($3) && is_old($3) == 0 { remains[$2] = 1 }
-    END {
-      for (i = split(nodes, items, ";") - 1; i > 0; i--) {
-        count = split(items[i], words, " ")
-        node = words[1]; has_label[node] = 1; known = node in occupied
-        for (k = 2; k <= count; k++)
-          known += is_listed(words[k]) + is_old(words[k])
-        if (known == 0) extra = node
-      }
-      for (node in remains) if ((node in has_label) == 0) missing = node
-      print missing "|" extra
-    }'
-  found=$(echo "$rows" |
-    awk -F'|' -v new="$new" -v old="$old_ips" -v nodes="$nodes" "$program")
-  missing=${found%|*} extra=${found#*|}
-  [ -z "$missing" ] || give_up "member $missing no longer has the label" \
-    "$label (its next pod could not be scheduled) -> restore the label:" \
-    "$(restrict_to_cluster "kubectl label --overwrite node $missing $label")"
-  # The platform manages such a label, so other nodes may have it.
-  case $label in
-    ovn.kubernetes.io/*) ;;
-    *kubernetes.io/* | *k8s.io/*) exit 0 ;;
-  esac
-  [ -z "$extra" ] || give_up "$extra has the label $label, but is not a" \
-    "member (a member's pod could be scheduled there) -> remove the label:" \
-    "$(restrict_to_cluster "kubectl label node $extra ${label%%=*}-")"
-)
-
 # restart_problem ROWS: fail if deleting one of the pods in ROWS would lose
 # quorum, or if its server could not start again. ROWS is output of `pods`.
 restart_problem() (
@@ -56,10 +14,8 @@ restart_problem() (
         'are live) -> run ovnswap status, then create a new plan'
     fi
     case " $old_ips " in *" $ip "*) continue ;; esac
-    case ,$new, in *",$ip,"*) remaining="$remaining $pod"; continue ;; esac
-    give_up "NODE_IPS of ovn-central is $new, which lacks the member $ip (its" \
-      'next pod could not start) -> stop the tool that sets NODE_IPS, and' \
-      'restore the value from the plan'
+    require_listed "$ip" "$new"
+    remaining="$remaining $pod"
   done
   # shellcheck disable=SC2086 # Split the list into pod names.
   damaged_files $remaining && damaged_leaders $remaining
@@ -75,11 +31,6 @@ restart_blocker() (
   candidates=$("$@") || query_failed "$candidates"
   label_problem && restart_problem "$candidates" && require_health
 )
-
-require_health() {
-  why=$(trouble ${ignored_ip:+"$ignored_ip"})
-  [ -z "$why" ] || query_failed "$why"
-}
 
 # await_restart COMMAND...: wait until restart_blocker finds no problem.
 await_restart() { until_so 300 'a safe restart' restart_blocker "$@"; }
@@ -143,46 +94,6 @@ has_deletion_cost() {
     fail 'failed to read the Kubernetes version'
   echo "$server" | grep -Eqv 'v1\.(1[0-9]|2[01])\.'
 }
-
-# next_pods [NODE]: print the outdated pods. All of them are checked, because
-# any pod that becomes NotReady is deleted first. Fail while a new pod is not
-# Ready, or while the pod on NODE could be deleted before the others.
-next_pods() (
-  rows=$(pods) || query_failed "$rows"
-  old=$(old_pods) || query_failed "$old"
-  starting=$(echo "$rows" | awk -F'|' -v new="$(ips)" \
-    '$2 && $7 == "" && $5 != "True" && $8 "" == new "" { print $1; exit }')
-  [ -z "$starting" ] || query_failed "pod $starting is not Ready"
-  order=$(echo "$old" | awk -F'|' -v last="$1" '
-    $2 == last && last != "" { ready = $5; since = $6; is_found = 1; next }
-    { others++ }
-    $5 == "True" && (oldest == "" || $6 < oldest) { oldest = $6 }
-    END {
-      if (is_found == 0 || others == 0) exit
-      if (ready != "True") print "first"
-      else if (oldest != "" && since >= oldest) print "newer"
-    }')
-  if [ "$order" = first ] || { [ -n "$order" ] && ! has_deletion_cost; }; then
-    query_failed "the pod on $1 could be deleted before the others"
-  fi
-  echo "$old"
-)
-
-# new_node_pod IP: fail unless the rollout deletes a pod that is not a member's
-# next, so that the new node at IP joins before any member restarts. The new pod
-# must also list the leader of nb.
-new_node_pod() (
-  keep_nb_listed || exit
-  old=$(old_pods) || query_failed "$old"
-  members=$(ask nb | read_raft members | tr '\n' ' ')
-  echo "$old" | awk -F'|' -v ip="$1" -v members=" $members" '
-    $0 == "" || $5 == "True" { next }
-    $2 == "" { unscheduled++; next }
-    $3 != ip && index(members, " " $3 " ") { at_risk++; next }
-    { idle++ }
-    END { exit unscheduled == 0 && (at_risk || idle == 0) }' ||
-    query_failed 'the rollout would restart a member before the new node joins'
-)
 
 # row_of POD: print the row of POD.
 row_of() (

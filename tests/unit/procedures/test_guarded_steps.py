@@ -16,6 +16,7 @@ from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executor import Reply, WaitTimeout
 from harness.executors.base import environment_patch
 from harness.procedures.plan import Plan
+from harness.procedures.rules import others_healthy
 from harness.procedures.steps import (
     AwaitClients,
     AwaitInOrder,
@@ -701,7 +702,7 @@ def test_rollout_step_that_loses_quorum_requires_accept_stall_option() -> None:
 
 def test_rollout_step_counts_stale_members_toward_quorum_size() -> None:
     view = rolling(healthy(3)).ghost(NB, B).view()
-    problem = RollNextPod(1, 3, last=A)._check_victim(view, view.workload("ovn-central"), view.central_pod(C))
+    problem = others_healthy.quorum_without_rolled_pod.check(RollNextPod(1, 3, last=A), view, view.central_pod(C))
     assert problem is not None, "4 members need a quorum of 3, and the restart would leave 2"
     assert problem.fatal
 

@@ -15,7 +15,7 @@ import pytest
 from tests.support.paths import ROOT
 
 TEXT_FILES = ("README*.md", "docs/**/*.md", "harness/**/*.md", "examples/**/*.md", "examples/**/*.sh")
-MESSAGE_FILES = ("harness/report/**/*.sh", "harness/**/*.py")
+MESSAGE_FILES = ("harness/**/*.sh", "harness/**/*.py")
 KEY_PAIRS = (
     ("MASTER_NODES", "masterNodes"),
     ("MASTER_NODES_LABEL", "masterNodesLabels"),

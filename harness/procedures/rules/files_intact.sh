@@ -1,4 +1,4 @@
-# Check that a running server could start again from its database file.
+# The functions of FILES-INTACT. See files_intact.py for the rule.
 
 # damaged_file POD nb|sb: fail if ovsdb-tool rejects the file. Kube-OVN would
 # replace it with an empty one at the next start, which can lose acknowledged
@@ -116,15 +116,4 @@ damaged_members() (
   # shellcheck disable=SC2046 # Split the output into pod names.
   damaged_files $(echo "$rows" | awk -F'|' -v ignored=" $* " \
     '$5 == "True" && $7 == "" && index(ignored, " " $3 " ") == 0 { print $1 }')
-)
-
-# check_remaining_files IP: fail if the member at IP is live, and another member
-# has a damaged or unverified file. The cluster could give up its only intact
-# copy of the data.
-check_remaining_files() (
-  for db in nb sb; do
-    member_states "$db" | grep -qFx "$1 live" || exit 0
-  done
-  must_verify=yes
-  until_so 9 'the file check' damaged_members "$1"
 )

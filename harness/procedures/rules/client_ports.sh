@@ -1,4 +1,4 @@
-# Check that clients can connect to the members that remain.
+# The functions of CLIENT-PORTS. See client_ports.py for the rule.
 
 # blocked_port: print the first connection that fails from one member's pod to a
 # client port of another. Clients write only to a leader, so writes would stop
