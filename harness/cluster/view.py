@@ -233,7 +233,8 @@ class Report:
     state is unknown, and ``error`` comes from Kubernetes or the network.
 
     ``file_bytes`` is the size of the server's database file, or None if it is unknown. Every write changes it, so
-    comparisons ignore it.
+    comparisons ignore it. The same applies to ``free_bytes``, the available space on the disk of that file.
+    ``has_df_failed`` means that the query tried to measure that space, but could not.
     """
 
     node: str
@@ -243,6 +244,8 @@ class Report:
     derived: bool = False
     query_failed: bool = False
     file_bytes: int | None = field(default=None, repr=False, compare=False)
+    free_bytes: int | None = field(default=None, repr=False, compare=False, kw_only=True)
+    has_df_failed: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

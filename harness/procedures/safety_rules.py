@@ -19,6 +19,7 @@ from harness.procedures.rules import (
     address_listed,
     addresses_kept,
     client_ports,
+    disk_space,
     files_intact,
     kick_quorum,
     last_copy_kept,
@@ -133,6 +134,7 @@ CLIENT_PORTS = _declare_precondition(
     (steps.AwaitInOrder, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
     code=("harness.runner.client_port_guard:ClientPortGuard",),
 )
+DISK_SPACE = _declare_precondition(disk_space.RULE, (*_RESTARTS, steps.Remove))
 ADDRESS_LISTED = _declare_precondition(address_listed.RULE, (steps.RollNextPod, steps.MakeRoom))
 NODE_LABELED = _declare_precondition(node_labeled.RULE, (*_RESTARTS, steps.ConfirmEnd))
 NEW_NODE_FIRST = _declare_precondition(new_node_first.RULE, (steps.RollNextPod,))
@@ -295,6 +297,7 @@ RULES = (
     FILES_INTACT,
     REMAINING_FILES,
     CLIENT_PORTS,
+    DISK_SPACE,
     ADDRESS_LISTED,
     NODE_LABELED,
     NEW_NODE_FIRST,

@@ -22,6 +22,7 @@ from harness.cluster.run_record import RunRecord
 from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
+from harness.procedures.rules import disk_space
 from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CheckDirectory,
@@ -367,6 +368,7 @@ def _load_functions() -> dict[str, str]:
     text = "\n".join(file.read_text(encoding="utf-8") for file in files)
     text = text.replace("@PRINT_BACKUP@\n", textwrap.indent(PRINT_BACKUP, "    "))
     text = text.replace("@PROBE_SCRIPT@\n", textwrap.indent(PROBE_SCRIPT, "    "))
+    text = text.replace("@DISK_SPACE_SCRIPT@\n", textwrap.indent(disk_space.CHECK_SCRIPT, "    "))
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}
 
 

@@ -85,6 +85,17 @@ def with_symptom(kind: SymptomKind, cluster: Cluster | None = None) -> Situation
     return replace((cluster or healthy(3)).view(), symptoms=(Symptom(kind, "log.txt, line 2", "a line", C, "sb"),)), {}
 
 
+def with_disk(*, free_mib: int | None) -> Situation:
+    """Return a cluster whose files have 20 MiB each. ``free_mib`` is None if df has failed."""
+    view = healthy(3).view()
+    free_bytes = None if free_mib is None else free_mib << 20
+    reports = (
+        replace(report, file_bytes=20 << 20, free_bytes=free_bytes, has_df_failed=free_mib is None)
+        for report in view.reports
+    )
+    return replace(view, reports=tuple(reports)), {}
+
+
 def with_port_probe(state: PortState) -> Situation:
     view = healthy(3).view()
     source, target, *_ = (node.address for node in view.nodes)
@@ -466,6 +477,8 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "empty-nb": lambda: with_symptom(SymptomKind.EMPTY_NB),
     "client-port-blocked": lambda: with_port_probe(PortState.BLOCKED),
     "client-ports-not-checked": lambda: with_port_probe(PortState.UNKNOWN),
+    "low-disk-space": lambda: with_disk(free_mib=103),
+    "disk-space-not-checked": lambda: with_disk(free_mib=None),
     "ports-not-checked": lambda: with_symptom(SymptomKind.UNREAD_PORTS),
     "northd-failure": lambda: with_symptom(SymptomKind.NORTHD_FAILURE),
     "stale-client": lambda: with_symptom(SymptomKind.STALE_DATA),
@@ -584,6 +597,8 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
     "empty-nb": (lambda: with_symptom(SymptomKind.UNREAD_PORTS), "ports-not-checked"),
     "client-port-blocked": (lambda: with_port_probe(PortState.UNKNOWN), "client-ports-not-checked"),
     "client-ports-not-checked": (lambda: with_port_probe(PortState.OPEN), ""),
+    "low-disk-space": (lambda: with_disk(free_mib=104), ""),
+    "disk-space-not-checked": (lambda: with_disk(free_mib=104), ""),
     "ports-not-checked": (lambda: with_symptom(SymptomKind.EMPTY_NB), "empty-nb"),
     "northd-failure": (lambda: with_symptom(SymptomKind.STALE_DATA), "stale-client"),
     "stale-client": (lambda: with_symptom(SymptomKind.NORTHD_FAILURE), "northd-failure"),

@@ -27,5 +27,6 @@ accept_option = shared_option(
     metavar="ID:TEXT",
     multiple=True,
     callback=_parse,
-    help="Accept a risk: recent-error:TEXT for errors that contain TEXT, or file-not-verified:NODE. Repeatable.",
+    help="Accept a risk: recent-error:TEXT for errors that contain TEXT, file-not-verified:NODE or "
+    "low-disk-space:NODE. Repeatable.",
 )

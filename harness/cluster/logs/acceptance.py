@@ -9,6 +9,7 @@ from harness.util.quoting import word
 
 OPTION = "--accept-finding"
 RECENT_ERROR, FILE_NOT_VERIFIED = "recent-error", "file-not-verified"
+LOW_DISK_SPACE = "low-disk-space"
 MIN_LETTERS = 8
 """The number of letters that the text of an accepted message needs, so that it cannot match every message."""
 
@@ -37,10 +38,10 @@ def parse_acceptance(value: str) -> Acceptance:
     """Parse ``ID:TEXT``. Raise :class:`BadInput` if the finding cannot be accepted, or the text is too general."""
     finding_id, _, text = (part.strip() for part in value.partition(":"))
     problem = f"invalid value for {OPTION}: {value!r}"
-    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED) or not text:
+    if finding_id not in (RECENT_ERROR, FILE_NOT_VERIFIED, LOW_DISK_SPACE) or not text:
         raise BadInput(
             problem,
-            why=f"expected {RECENT_ERROR}:TEXT or {FILE_NOT_VERIFIED}:NODE",
+            why=f"expected {RECENT_ERROR}:TEXT, {FILE_NOT_VERIFIED}:NODE or {LOW_DISK_SPACE}:NODE",
             todo="for any other finding, follow the advice of ovnswap status",
         )
     if finding_id == RECENT_ERROR and not is_specific(text):

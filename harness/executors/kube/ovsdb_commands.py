@@ -64,6 +64,7 @@ case $storage in
     ! has_other_cid "$4" "$raft" "$p" "$2" "$3" || storage="status: $4 {OTHER_CLUSTER}" ;;
 esac
 echo "$storage"
+echo "free: $({{ df -B 1K --output=avail "$4" | tail -n 1; }} 2>/dev/null)"
 [ -z "${{5:-}}" ] || echo "size: $({{ wc -c <"$4"; }} 2>/dev/null)"
 """
 
@@ -188,12 +189,15 @@ def to_report(node: str, database: Database, result: ExecResult) -> Report:
         return Report(node, database, None, strip_tool_output(result.text), query_failed=result.query_failed)
     output, _, size = result.stdout_text.partition("\nsize: ")
     file_bytes = int(size) if size.strip().isdecimal() else None
+    output, free_label, free_kib = output.partition("\nfree: ")
+    free_bytes = int(free_kib) * 1024 if free_kib.strip().isdecimal() else None
+    has_df_failed = bool(free_label) and free_bytes is None
     text, _, storage = output.partition("\nstatus: ")
     try:
-        status = raft_status.parse(text)
-        return Report(node, database, replace(status, storage=" ".join(storage.split()) or None), file_bytes=file_bytes)
+        status = replace(raft_status.parse(text), storage=" ".join(storage.split()) or None)
     except raft_status.StatusError as error:
         return Report(node, database, None, str(error))
+    return Report(node, database, status, file_bytes=file_bytes, free_bytes=free_bytes, has_df_failed=has_df_failed)
 
 
 def to_reply(result: ExecResult) -> Reply:

@@ -280,8 +280,9 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         file_bytes = None
         with suppress(OSError):  # A server keeps running after its file is removed.
             file_bytes = machine.database_path(database).stat().st_size
+        free_bytes = 0 if machine.disk.full else None
         try:
-            return Report(node, database, raft_status.parse(reply.text), file_bytes=file_bytes)
+            return Report(node, database, raft_status.parse(reply.text), file_bytes=file_bytes, free_bytes=free_bytes)
         except raft_status.StatusError as error:
             return Report(node, database, None, str(error))
 

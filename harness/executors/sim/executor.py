@@ -157,7 +157,8 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         if status is None:
             return Report(node, database, None, server.error)
         file_bytes = None if self.spec.sizes is None else self.spec.sizes.of(database) * MIB
-        return Report(node, database, member_status(status), file_bytes=file_bytes)
+        free_bytes = 0 if machine.full else None  # The model has no capacity, so only a full disk has a known size.
+        return Report(node, database, member_status(status), file_bytes=file_bytes, free_bytes=free_bytes)
 
     def connect_as_client(self, database: Database, node: str, address: str) -> str:
         source, target = self.machines.require_machine(node), self.machines.find_by_address(address)

@@ -6,7 +6,6 @@ A restart takes one server of each database down. If another server is down or l
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import Protocol
 
 from harness.cluster import (
     CENTRAL,
@@ -23,7 +22,7 @@ from harness.procedures.rules.printed import (
     format_wait,
     query_statuses,
 )
-from harness.procedures.rules.step_fields import NodeStep, RollStep, ScaleStep
+from harness.procedures.rules.step_fields import DepartureStep, NodeStep, RollStep, ScaleStep
 
 RULE = Precondition(
     "OTHERS-HEALTHY",
@@ -36,10 +35,6 @@ RULE = Precondition(
 )
 
 _WHY = "a pod can be restarted only while all other servers are healthy"
-
-
-class _MakeRoomStep(Protocol):
-    leaver: str
 
 
 def check_restart_keeps_quorum(view: ClusterView, host: str) -> Problem | None:
@@ -95,7 +90,7 @@ def before_restarts(step: NodeStep, view: ClusterView) -> Problem | None:
 
 
 @RULE.guard
-def before_scaling(step: _MakeRoomStep, view: ClusterView) -> Problem | None:
+def before_scaling(step: DepartureStep, view: ClusterView) -> Problem | None:
     """Check all servers except those of the old node, whose pod is already gone."""
     return _check_servers(view, (step.leaver,))
 

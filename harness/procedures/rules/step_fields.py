@@ -34,6 +34,12 @@ class RollStep(Protocol):
     accept_stall: bool
 
 
+class DepartureStep(Protocol):
+    """A step that knows the address of the old node."""
+
+    leaver: str
+
+
 class ScaleStep(Protocol):
     """A step that sets the replica count of a Deployment."""
 

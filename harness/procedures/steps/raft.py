@@ -11,7 +11,7 @@ from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_
 from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
-from harness.procedures.rules import kick_quorum
+from harness.procedures.rules import disk_space, kick_quorum
 from harness.procedures.rules.files_intact import require_leader_files
 from harness.procedures.rules.queries import is_running_member
 from harness.procedures.rules.remaining_files import require_remaining_files
@@ -151,7 +151,7 @@ class Remove(Removal, Goal):
     reads = ("NODE_IPS confirmed",)
     writes = ("raft {0.database}",)
     changed = "REMOVE-ORDER"
-    guards = (kick_quorum.before_kick,)
+    guards = (kick_quorum.before_kick, disk_space.before_kick)
 
     @property
     def safe_point(self) -> bool:  # type: ignore[override]

@@ -37,6 +37,7 @@ from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.rules import (
     address_listed,
+    disk_space,
     new_node_first,
     node_labeled,
     old_pod_last,
@@ -245,7 +246,7 @@ class KeepPodForLast(Step):
     reads = ("labels",)
     writes = ("raft nb", "raft sb", "pods ovn-central")
     changed = "LEAVER-EARLY"
-    guards = (others_healthy.before_restarts,)
+    guards = (others_healthy.before_restarts, disk_space.before_restarts)
 
     def older(self, view: ClusterView) -> tuple[Pod, ...]:
         """Return the pods that the rollout would delete after the pod on ``node`` without deletion costs.
@@ -447,6 +448,7 @@ class RollNextPod(Step):
             others_healthy.quorum_without_rolled_pod,
             _ROLLED_MEMBER_CAN_RETURN,
         ),
+        disk_space.before_roll,
     )
 
     def done_when(self, view: ClusterView) -> str:
@@ -818,6 +820,7 @@ class MakeRoom(Scale):
         Guard(_check_workload_exists),
         others_healthy.before_scaling,
         for_each(_list_scaled_pods, others_healthy.quorum_without_scaled_pod, _SCALED_MEMBER_CAN_RETURN),
+        disk_space.before_scaling,
     )
 
     def act(self, executor: Executor, view: ClusterView) -> None:

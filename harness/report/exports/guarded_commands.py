@@ -15,6 +15,7 @@ from harness.procedures.rules import (
     address_listed,
     addresses_kept,
     client_ports,
+    disk_space,
     files_intact,
     kick_quorum,
     lock_free,
@@ -217,6 +218,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
     old_addresses = [step.leaver, *(node.address for node in view.nodes if node.name == step.last)]
     preparations = [
         *(() if step.newcomer else check_client_ports(view, old_addresses)),
+        *disk_space.print_check(view, old_addresses),
         *_check_pods_can_return(view, candidates, filter(None, (step.last,))),
         *(remaining_files.print_check(view, step.leaver) if step.leaver else ()),
         *old_pod_last.print_check(view, step.last, stopping),
@@ -266,6 +268,7 @@ def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Seq
             yield from waits  # The transfer can already stop the pod that is about to be deleted.
         deletion = find_tag(command, PodDeletion)
         if deletion is not None and (pod := view.central_pod(deletion.node)) is not None:
+            yield from disk_space.print_check(view, [node.address for node in view.nodes if node.name == step.node])
             yield from (*waits, *_check_pods_can_return(view, [pod], (step.node,)), *waits)
         yield command
 
@@ -281,7 +284,7 @@ def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[str]:
     # Kubernetes may choose any pod of a ReplicaSet, because the step sets no deletion cost.
     candidates = [pod for pod in serving if any(pod.template == victim.template for victim in victims)]
     waits = list(others_healthy.print_check(view, find_listed_nodes(view, (step.leaver,)), are_all_members=False))
-    yield from (*waits, *_check_pods_can_return(view, candidates))
+    yield from (*waits, *disk_space.print_check(view, [step.leaver]), *_check_pods_can_return(view, candidates))
     for pod in victims:
         yield from _move_leaders_off(view, pod) if pod in serving else ()
     if any(pod in serving for pod in victims):
@@ -303,6 +306,7 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
     if is_first_kick:
         if any(pod.address == step.address for pod in find_serving_pods(view)):
             yield from check_client_ports(view, [step.address])
+            yield from disk_space.print_check(view, [step.address])
         yield from remaining_files.print_check(view, step.address)
     if step.database is Database.NB:
         yield from _move_leaders(view, ())

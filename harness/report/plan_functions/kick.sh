@@ -23,7 +23,9 @@ kick() (
   server=$(entry_of "$1" "$2") || fail "$server"
   if [ -n "$server" ]; then
     if [ "$asked" != half ]; then
-      ! member_states nb | grep -qFx "$2 live" || check_client_ports || exit
+      if member_states nb | grep -qFx "$2 live"; then
+        check_client_ports && until_so 9 'disk space' low_disk_space || exit
+      fi
       check_remaining_files "$2" || exit
     fi
     await_kick_quorum "$1" "$2" || exit

@@ -29,7 +29,8 @@ restart_blocker() (
   is_restarting=yes
   require_health
   candidates=$("$@") || query_failed "$candidates"
-  label_problem && restart_problem "$candidates" && require_health
+  label_problem && restart_problem "$candidates" && low_disk_space &&
+    require_health
 )
 
 # await_restart COMMAND...: wait until restart_blocker finds no problem.

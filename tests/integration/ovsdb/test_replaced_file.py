@@ -33,7 +33,7 @@ def test_storage_status_detects_file_replaced_by_standalone_copy_until_compactio
         """Run the kube backend's status script and return its last line."""
         result = run("sh", "-c", ovsdb_commands._STATUS_SCRIPT, "status", 10, control, NB.schema, file)
         assert "Role: leader" in result.stdout
-        return result.stdout.splitlines()[-1]
+        return result.stdout.splitlines()[-2]  # The last line is the free disk space.
 
     try:
         assert storage_status() == "status: ok"

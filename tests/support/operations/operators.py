@@ -108,6 +108,8 @@ class Operators:
             database = next(database for database in Database if database.schema in command)
             reply = self.lab.status_text(database, pod.node)
             reply = Reply(0, f"{reply.text}\nstatus: ok\n") if reply.ok and "\nstatus: " not in reply.text else reply
+            if reply.ok and self.lab.machines.require_machine(pod.node).full:
+                reply = Reply(0, f"{reply.text.rstrip()}\nfree: 0\n")
             if reply.ok and (sizes := self.lab.spec.sizes) is not None:
                 reply = Reply(0, f"{reply.text.rstrip()}\nsize: {sizes.of(database) << 20}\n")
         else:

@@ -241,6 +241,13 @@ def _damage_remaining_member(lab: Lab) -> HarmCheck:
     return lambda: has_kicked() or has_stopped()
 
 
+def _fill_disk(lab: Lab) -> HarmCheck:
+    """Fill the disk of a remaining follower. The cluster is idle, so its servers still look healthy."""
+    assert lab.inject(Fault(FaultKind.DISK_FULL, (B,)))
+    has_kicked, has_stopped = _watch_members(lab), _watch_pods(lab, A, B, C)
+    return lambda: has_kicked() or has_stopped()
+
+
 def _block_client_ports(node: str) -> Callable[[Lab], HarmCheck]:
     def disturb(lab: Lab) -> HarmCheck:
         assert lab.inject(Fault(FaultKind.CLIENT_CUT, (node,)))
@@ -369,10 +376,14 @@ def _watch_kick_from_sb(lab: Lab) -> HarmCheck:
     return check
 
 
-def _fill_disk_before_kicks(lab: Lab) -> HarmCheck:
-    """Without writes, B looks healthy until it fails to store the first kick."""
+def _fill_disk_between_kicks(lab: Lab) -> HarmCheck:
+    """Fill B's disk after DISK-SPACE has allowed the first kick, and make B fail to store some writes."""
     _elect(lab, A, *DATABASES)
     _inject(lab, FaultKind.DISK_FULL, B, 0.1)
+    client = lab.client()
+    client.start()
+    lab.sleep(1.0)
+    client.stop()
     return _watch_kick_from_sb(lab)
 
 
@@ -527,6 +538,8 @@ DISTURBANCES = (
     Disturbance(safety_rules.CLIENT_PORTS, "last-pod", disturb=_block_client_ports(B), occurrence=2, **_ROLL),
     Disturbance(safety_rules.CLIENT_PORTS, "kick", REPLACE, steps.Remove, _block_client_ports(D)),
     Disturbance(safety_rules.CLIENT_PORTS, "end", disturb=_block_client_ports_at_end, **_END),
+    Disturbance(safety_rules.DISK_SPACE, "roll", disturb=_fill_disk, **_ROLL),
+    Disturbance(safety_rules.DISK_SPACE, "kick", REPLACE, steps.Remove, _fill_disk),
     Disturbance(safety_rules.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
     Disturbance(safety_rules.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
     Disturbance(safety_rules.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
@@ -554,7 +567,9 @@ DISTURBANCES = (
         must_finish=True,
     ),
     Disturbance(safety_rules.KICK_QUORUM, "partition", REPLACE, steps.Remove, _partition_member_before_kick),
-    Disturbance(safety_rules.KICKS_TOGETHER, "full-disk", REPLACE, steps.Remove, _fill_disk_before_kicks, length=2),
+    Disturbance(
+        safety_rules.KICKS_TOGETHER, "full-disk", REPLACE, steps.Remove, _fill_disk_between_kicks, occurrence=1
+    ),
     Disturbance(
         safety_rules.KICKS_TOGETHER, "lag", REPLACE, steps.Remove, _let_follower_lag_between_kicks, occurrence=1
     ),

@@ -11,6 +11,7 @@ from harness.cluster.spec import ClusterSpec, Versions
 from harness.errors import StepFailed
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.request import PlanRequest
+from harness.procedures.rules import disk_space
 from harness.procedures.steps.file_guard import require_intact_files
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
@@ -30,12 +31,20 @@ GAP_ON_FIRST_MEMBER = Case(
 """The full disk leaves a gap in the file of the member that bootstrapped the cluster, which is now a follower."""
 
 
+@pytest.fixture
+def without_disk_space_rule(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the run continue while the disk is full, because DISK-SPACE would prevent the gap."""
+    monkeypatch.setattr(disk_space, "check_node", lambda *_: None)
+
+
+@pytest.mark.usefixtures("without_disk_space_rule")
 def test_rollout_stops_before_restarting_member_with_damaged_file() -> None:
     run = single_run.run(GAP_ON_FIRST_MEMBER)
     assert (run.verdict, run.ends[0]) == (Verdict.REFUSED, "stopped"), run.reasons
     assert mentions(run.reasons[0], FIRST, "skips past expected index")
 
 
+@pytest.mark.usefixtures("without_disk_space_rule")
 def test_restart_with_damaged_file_is_reported_as_loss_of_committed_entries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda *_: "")
     run = single_run.run(GAP_ON_FIRST_MEMBER)

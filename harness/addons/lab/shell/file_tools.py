@@ -303,21 +303,23 @@ async def gunzip(call: ProgramCall) -> int:
 
 
 async def df(call: ProgramCall) -> int:
-    """Implement ``df``. Every disk is reported as half full."""
+    """Implement ``df``. A disk is half full, unless the fault disk-full has filled it."""
     options, paths = parse_options(
         call.name, call.words, "h|human-readable B|block-size= output=?", ignored="k P|portability"
     )
+    paths = paths or ["/"]
+    free_kib = {path: 0 if call.shell.files.resolve(path)[0].is_full() else DISK_SIZE_KIB // 2 for path in paths}
     if options.get("output") == "avail":
-        return call.write_lines(["Avail", DISK_SIZE_KIB // 2 // int(options.get("B", "1K").removesuffix("K"))])
+        block_kib = int(options.get("B", "1K").removesuffix("K"))
+        return call.write_lines(["Avail", *(free_kib[path] // block_kib for path in paths)])
     if options.keys() & {"output", "B"}:
         raise Unknown(f"df {' '.join(call.words)}: not supported by the lab")
-    size, half = (
-        (f"{DISK_SIZE_KIB >> 20}G", f"{DISK_SIZE_KIB >> 21}G")
-        if "h" in options
-        else (DISK_SIZE_KIB, DISK_SIZE_KIB // 2)
-    )
     call.write(f"Filesystem {'Size' if 'h' in options else '1K-blocks'} Used Available Use% Mounted on\n")
-    return call.write_lines(f"/dev/sda1 {size} {half} {half} 50% {path}" for path in paths or ["/"])
+    for path in paths:
+        used_kib = DISK_SIZE_KIB - free_kib[path]
+        sizes = (f"{kib >> 20}G" if "h" in options else str(kib) for kib in (DISK_SIZE_KIB, used_kib, free_kib[path]))
+        call.write(f"/dev/sda1 {' '.join(sizes)} {100 * used_kib // DISK_SIZE_KIB}% {path}\n")
+    return 0
 
 
 async def truncate(call: ProgramCall) -> int:

@@ -96,6 +96,9 @@ class FileTree:
         yield from self._files
         yield from self._folders
 
+    def is_full(self) -> bool:
+        return False
+
     def is_file(self, path: str) -> bool:
         return path in self._files
 
@@ -139,6 +142,9 @@ class MachineTree(FileTree):
         self._machine = machine
         self._directory = directory
         self.make_folder(directory)
+
+    def is_full(self) -> bool:
+        return self._machine.full
 
     def _databases_at(self, path: str) -> tuple[Database | None, Database | None]:
         """Identify ``path`` as a database file or as a saved Raft header.
