@@ -13,22 +13,23 @@ from harness.invariants.actions import STOP_SERVERS
 class Remedy(NamedTuple):
     """A fix, and the step classes with which a Python procedure can apply it.
 
-    ``topic`` is the topic of ``ovnswap explain`` that has the details for a Python procedure.
+    ``section`` is the topic of ``ovnswap explain`` that has the details for a Python procedure.
     """
 
     text: str
     steps: str = ""
-    topic: str = ""
+    section: str = ""
 
     def format_for_python(self) -> str:
         """Return the fix with its references for the author of a Python procedure."""
-        command = f"ovnswap explain {self.topic}" if self.topic else ""
+        command = f"{PROCEDURE_GUIDE} {self.section}" if self.section else ""
         references = "; ".join(filter(None, (self.steps, command)))
         return f"{self.text} (see {references})" if references else self.text
 
 
-ADDITION_TOPIC = "addition-order"
-RESUME_TOPIC = "resumable"
+PROCEDURE_GUIDE = "ovnswap explain"
+ADDITION_SECTION = "addition-order"
+RESUME_SECTION = "resumable"
 
 RESTART_BEFORE_KICK = Remedy(
     "restart the pods one at a time while all three voters exist, and kick afterwards", "PauseRollout, RollNextPod"
@@ -61,22 +62,22 @@ UNLABEL_KICKED_NODE = Remedy(
 MATCH_REPLICAS = Remedy("keep one schedulable, labeled node for each replica", "Label, Scale, ScaleIn")
 RESUME_AFTER_FAULT = Remedy(
     "put @resumable above the function (from harness import resumable), so that a rerun can finish the change",
-    topic=RESUME_TOPIC,
+    section=RESUME_SECTION,
 )
 KEEP_NEW_FILES = Remedy(
     "put @resumable above the function, or clear the new node's files only if its servers have not started yet",
     "ClearFiles",
-    RESUME_TOPIC,
+    RESUME_SECTION,
 )
 LIST_ADDRESS_ONCE = Remedy(
     "put @resumable above the function, or append the new address only if a rerun does not find it in the list",
-    topic=RESUME_TOPIC,
+    section=RESUME_SECTION,
 )
 UPDATE_CLIENTS_FIRST = Remedy(
     "clients write only through the leader, so update the clients first: OVN_DB_IPS of kube-ovn-controller must list "
     "every member before an ovn-central pod restarts",
     "SetEnv, AwaitClients",
-    ADDITION_TOPIC,
+    ADDITION_SECTION,
 )
 MOVE_NB_LEADER = Remedy(
     "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
@@ -119,9 +120,9 @@ FOR_ADDITION = {
     ADD_VOTER_FIRST: Remedy(
         f"two voters cannot tolerate a restart, so the new node must join first: {_ADDITION_ORDER}",
         _ADDITION_STEPS,
-        ADDITION_TOPIC,
+        ADDITION_SECTION,
     ),
-    ROLL_ONE_POD: Remedy(_ADDITION_ORDER, _ADDITION_STEPS, ADDITION_TOPIC),
+    ROLL_ONE_POD: Remedy(_ADDITION_ORDER, _ADDITION_STEPS, ADDITION_SECTION),
 }
 """The fix that replaces a general one if the procedure only adds a node."""
 

@@ -143,7 +143,7 @@ def test_long_stall_description_mentions_random_delays_and_matches_property() ->
 
 def test_restart_with_two_voters_names_steps_of_addition() -> None:
     fix = _run(add_without_waiting_for_pod).explanation.fix
-    assert f"PauseRollout, AwaitPodOn, RollNextPod; ovnswap explain {remedies.ADDITION_TOPIC}" in fix
+    assert f"PauseRollout, AwaitPodOn, RollNextPod; ovnswap explain {remedies.ADDITION_SECTION}" in fix
 
 
 @pytest.mark.parametrize("function", [add_and_always_delete_files, add_and_always_clear_files])
@@ -168,8 +168,8 @@ def test_unnoticed_kick_by_automation_names_confirm_end() -> None:
 
 
 def test_explain_has_topics_that_fixes_name() -> None:
-    assert f"explain {remedies.RESUME_TOPIC}" in remedies.RESUME_AFTER_FAULT.format_for_python()
-    assert {remedies.ADDITION_TOPIC, remedies.RESUME_TOPIC} <= set(load_details())
+    assert f"explain {remedies.RESUME_SECTION}" in remedies.RESUME_AFTER_FAULT.format_for_python()
+    assert {remedies.ADDITION_SECTION, remedies.RESUME_SECTION} <= set(load_details())
 
 
 def test_addition_in_guide_has_same_steps_as_example(lab) -> None:
