@@ -70,6 +70,10 @@ def _should_have_joined(view: ClusterView, node: Node) -> bool:
         return False
     if "NODE_IPS" in pod.env and node.address not in split_list(pod.env["NODE_IPS"]):
         return False  # The first pod of a new node has the old list, and exits before it starts any server.
+    members = health.all_member_hosts(view)
+    lists = [other.env.get("NODE_IPS") for other in view.pods_of(CENTRAL) if other.active and other.address in members]
+    if any(listed is not None and node.address not in split_list(listed) for listed in lists):
+        return False  # A member's pod is older than the node's entry, so this is the new node of the plan.
     return pod.ready or pod.restarts > 0
 
 
