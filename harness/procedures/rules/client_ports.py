@@ -16,7 +16,7 @@ from harness.cluster import (
     firewall,
 )
 from harness.cluster.backups.copy_scripts import as_one_line
-from harness.cluster.client_ports import problems as port_problems
+from harness.cluster.client_ports import problems
 from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.client_ports.script import CONFIRMED_BLOCKS_SED, PROBE_SCRIPT
 from harness.executor import Executor
@@ -46,10 +46,10 @@ RULE = Precondition(
 def find_blocked_members(executor: Executor, view: ClusterView, old_address: str) -> dict[str, Problem]:
     """Map the address of each remaining member with a blocked port to its problem. Warn about unchecked ports."""
     probes = _probe(executor, view, old_address)
-    if unchecked := port_problems.describe_unchecked_ports(view, probes):
-        report_warning(f"{unchecked} -> {port_problems.MANUAL_CHECK}")
+    if unchecked := problems.describe_unchecked_ports(view, probes):
+        report_warning(f"{unchecked} -> {problems.MANUAL_CHECK}")
     blocked: dict[str, Problem] = {}
-    for found in port_problems.find_port_problems(view, probes):
+    for found in problems.find_port_problems(view, probes):
         blocked.setdefault(found.host, Problem(found.seen, found.why, found.todo, rule=RULE.id))
     return blocked
 
@@ -61,7 +61,7 @@ def _probe(executor: Executor, view: ClusterView, old_address: str) -> Sequence[
     member_count = len({probe.target for probe in probes})
     has_failed = any(probe.state is PortState.BLOCKED for probe in probes)
     if old_address and (member_count < 2 or (member_count == 2 and has_failed)):
-        return port_problems.ignore_departing_member(probe_members(executor, view), old_address)
+        return problems.ignore_departing_member(probe_members(executor, view), old_address)
     return probes
 
 
