@@ -258,6 +258,8 @@ class Node:
     ready: bool = True
     unschedulable: bool = False
     taints: tuple[tuple[str, str, str], ...] = ()
+    is_deleted: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    """Whether this stands for a member whose Node object was deleted. Its address then serves as its name."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,12 +14,6 @@ from harness.util.tagged_text import has_tag, tag
 _NODE_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
-class _DeletedNode(Node):
-    """A stand-in for a member whose Node object was deleted. Its address serves as its name."""
-
-    __slots__ = ()
-
-
 def find_node(view: ClusterView, name: str) -> Node:
     """Return the node with the name or IP address ``name``. Names take precedence, because a name can be an address.
 
@@ -29,7 +23,7 @@ def find_node(view: ClusterView, name: str) -> Node:
     if (named := view.node(name)) is not None:
         return named
     if is_ip(name):
-        addressed = view.node_at(name) or _DeletedNode(name, name, ready=False)
+        addressed = view.node_at(name) or Node(name, name, ready=False, is_deleted=True)
         if view.node_at(name) is None and not is_member(view, addressed):
             raise BadInput(
                 f"no node or member has the address {name}",
@@ -54,7 +48,7 @@ def find_node(view: ClusterView, name: str) -> Node:
 def find_old_node(view: ClusterView, name: str) -> Node:
     """Return the node to remove. An unknown address is accepted, because an interrupted run may have removed it."""
     if view.node(name) is None and is_ip(name) and view.node_at(name) is None:
-        return _DeletedNode(name, name, ready=False)
+        return Node(name, name, ready=False, is_deleted=True)
     try:
         return find_node(view, name)
     except BadInput as error:
@@ -78,7 +72,7 @@ def has_node_object(view: ClusterView, node: Node) -> bool:
 
 
 def to_target(node: Node) -> Target:
-    is_named_by_address = node.name == node.address and not isinstance(node, _DeletedNode)
+    is_named_by_address = node.name == node.address and not node.is_deleted
     return Target(node.name, node.address, is_named_by_address=is_named_by_address)
 
 
