@@ -20,7 +20,12 @@ def detect_low_space(view: ClusterView, files: Files) -> Iterator[Check]:
     members = health.all_member_hosts(view)
     for node in view.nodes:
         if node.address in members and (problem := disk_space.check_node(view, node.name)):
-            check = Observation(problem.seen, problem.why, problem.todo, hosts=(node.address,))
+            evidence = tuple(
+                f"df on {node.name}: {report.free_bytes} bytes available for {report.database}"
+                for report in view.reports
+                if report.node == node.name and report.free_bytes is not None
+            )
+            check = Observation(problem.seen, problem.why, problem.todo, evidence=evidence, hosts=(node.address,))
             yield replace(check, verdict=verdict)
 
 
@@ -39,4 +44,5 @@ def detect_unchecked_space(view: ClusterView, files: Files) -> Iterator[Check]:
             f"failed to check the free disk space on {', '.join(nodes)}",
             "a member with a full disk looks healthy until the next write",
             f"run df on {view.directory} on each such node",
+            evidence=tuple(f"df on {node}: no result" for node in nodes),
         )
