@@ -65,7 +65,8 @@ def environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> CliEnvironme
 
 @pytest.mark.essential
 def test_every_explained_change_is_executed_by_test() -> None:
-    entries = (*explanations(), *other_explanations())
+    # That topic lists the forms that lint recognizes in a user's runbook. It does not advise running them.
+    entries = [entry for entry in (*explanations(), *other_explanations()) if entry.id != "supported-commands"]
     found = {(entry.id, command) for entry in entries for command in find_commands(entry.remediation, entry.details)}
     assert {pair for pair in found if not READ_ONLY.match(pair[1])} == {*EXECUTED, *INCOMPLETE}
     sources = "".join(path.read_text() for path in (ROOT / "tests/integration").glob("*/test_*_commands.py"))
