@@ -80,10 +80,15 @@ def before_roll(step: RollStep, view: ClusterView) -> Problem | None:
 @RULE.guard
 def before_restarts(step: NodeStep, view: ClusterView) -> Problem | None:
     """Check the servers, and the pod that must be deleted last."""
+    return _check_servers_then_pod(view, step.node)
+
+
+def _check_servers_then_pod(view: ClusterView, node: str) -> Problem | None:
+    """Report a problem of the servers first, because it is usually the reason why the pod on ``node`` is NotReady."""
     problems = health.all_problems(view)
     if problems:
         return Problem(problems[0], why="a pod can be restarted only while all servers are healthy")
-    kept_pod = view.central_pod(step.node)
+    kept_pod = view.central_pod(node)
     if kept_pod is not None and not kept_pod.ready:  # The node may have just rebooted.
         return Problem(f"pod {kept_pod.name} is not Ready", why="a rollout deletes NotReady pods first")
     return None

@@ -39,13 +39,18 @@ _CHECK_LARGEST_SETS = (
 )
 
 
+def _find_live_hosts(view: ClusterView) -> set[str]:
+    """Return the hosts with a live member of either database. Between its two kicks, a node is a member of only one."""
+    return {host for database in DATABASES for host in health.live_hosts(view, database)}
+
+
 @RULE.guard
 def before_scaling(step: ScaleStep, view: ClusterView) -> Problem | None:
     """Predict which pods Kubernetes would delete, and check that none of them runs a member."""
     workload = view.workload(step.workload)
     if workload is None or step.replicas >= workload.replicas:
         return None
-    live = {host for database in DATABASES for host in health.live_hosts(view, database)}
+    live = _find_live_hosts(view)
     victims = rollout_order.scale_in_victims(view, workload)
     for pod in victims:
         if pod.address in live:

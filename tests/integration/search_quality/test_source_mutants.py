@@ -60,7 +60,7 @@ MUTANTS = {
         f"{GUARDED_STEPS}::test_pod_is_not_deleted_if_member_dies_during_leadership_transfer[restart]",
     ),
     "scale-down checks only nb": SourceMutant(
-        "harness.procedures.steps.rollout:ScaleIn.blocked",
+        "harness.procedures.rules.scale_in_surplus:_find_live_hosts",
         "in DATABASES",
         "in DATABASES[:1]",
         f"{GUARDED_STEPS}::test_scale_in_step_deletes_pending_or_dead_pod_but_never_live_member",
@@ -150,9 +150,9 @@ MUTANTS = {
         f"{EDGE_CASES}::test_leader_status_that_names_other_leader_is_reported_as_inconsistent",
     ),
     "pod problem hides database problem": SourceMutant(
-        "harness.procedures.steps.rollout:KeepPodForLast.blocked",
-        "not problems and ",
-        "",
+        "harness.procedures.rules.others_healthy:_check_servers_then_pod",
+        "if problems:",
+        "if problems and view.central_pod(node).ready:",
         f"{EDGE_CASES}::test_keep_pod_for_last_step_reports_missing_leader_before_unready_pod",
     ),
     "no final poll": SourceMutant(
