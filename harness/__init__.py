@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from harness.runner import run
     from harness.tape import Tape
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 __all__ = [
     "BackupResult",
