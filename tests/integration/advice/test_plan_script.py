@@ -177,16 +177,21 @@ def test_script_stops_at_failed_check_and_prints_resume_command(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("shell", ["sh", "bash"])
-def test_ctrl_c_during_rollout_pauses_it_and_prints_resume_command(shell: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("command", "step"), [('"paused":false', 8), ("rollout resume", 9)], ids=["held first pod", "second pod"]
+)
+def test_ctrl_c_during_rollout_pauses_it_and_prints_resume_command(shell, command, step, tmp_path):
     lab = cluster()
     (tmp_path / "go.sh").write_text(script_for(lab, "remove"))
     with Terminal(lab, tmp_path) as terminal:
-        terminal.interrupt_after = "rollout resume"
+        terminal.interrupt_after = command
         assert terminal.run([shell, "go.sh"]) == 130
     assert terminal.unknown == []
-    last = r"ovn-central paused\r\nSTOPPED at step 8\b.*: sh go\.sh 8\r\n\Z"
+    last = rf"\r\nSTOPPED at step {step}\b.*: sh go\.sh {step}\r\n\Z"
     assert re.search(last, terminal.screen), terminal.screen[-500:]
-    assert lab.view().workload("ovn-central").paused
+    central = lab.view().workload("ovn-central")
+    assert central.paused
+    assert central.min_ready_seconds == 30
 
 
 def test_label_check_reports_kubectl_failure_instead_of_label_mismatch(tmp_path: Path) -> None:
