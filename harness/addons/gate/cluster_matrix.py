@@ -75,8 +75,9 @@ class ClusterVariant:
         known_failure: The name of the known failure that this cluster reproduces, if any.
         base: The cluster to use if it has nodes. Otherwise, it only provides the installation settings.
         node_with_old_files: A spare node that is a former member and still has its database files, or "".
-        chosen_leader: The initial leader of both databases, or "".
+        chosen_leader: The initial leader of nb, or "". It also leads sb, unless ``sb_leader`` is set.
         next_nb_leader: A spare node that wins its first election in nb, or "".
+        sb_leader: The initial leader of sb, or "". Without ``chosen_leader``, the first member then leads nb.
     """
 
     members: int
@@ -88,15 +89,22 @@ class ClusterVariant:
     node_with_old_files: str = ""
     chosen_leader: str = ""
     next_nb_leader: str = ""
+    sb_leader: str = ""
 
     @property
     def spec(self) -> ClusterSpec:
         spec = replace(self.base, versions=self.versions)
-        leaders = [(LEADS, node) for node in (self.chosen_leader, self.next_nb_leader) if node]
-        spec = replace(spec, begin=(*leaders, *spec.begin))
+        if not spec.nodes:
+            spec = replace(spec, members=self.members, spares=SPARE_NODE_COUNT)
+        if self.next_nb_leader:
+            spec = replace(spec, begin=((LEADS, self.next_nb_leader), *spec.begin))
+        if self.sb_leader:
+            spec = replace(spec, leaders=(self.chosen_leader or spec.node_names()[0], self.sb_leader))
+        elif self.chosen_leader:
+            spec = replace(spec, begin=((LEADS, self.chosen_leader), *spec.begin))
         if self.node_with_old_files:
             spec = replace(spec, begin=((OLD_FILES, self.node_with_old_files), *spec.begin))
-        return spec if spec.nodes else replace(spec, members=self.members, spares=SPARE_NODE_COUNT)
+        return spec
 
     @property
     def description(self) -> str:
@@ -107,7 +115,8 @@ class ClusterVariant:
             if self.has_moved_leader and self.target_role not in (LEADER, FIRST)
             else "",
             self.node_with_old_files and "the new node has old database files",
-            self.chosen_leader and f"{self.chosen_leader} is the leader",
+            self.chosen_leader and f"{self.chosen_leader} is the leader{' of nb' if self.sb_leader else ''}",
+            self.sb_leader and f"{self.sb_leader} is the leader of sb",
             self.next_nb_leader and "the new node wins its first election in nb",
             self.known_failure and f"scenario {self.known_failure}",
         ]

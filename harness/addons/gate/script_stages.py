@@ -160,7 +160,8 @@ def _generate_hazard_cases(subject: Subject, first: ScriptRun, stage_case: Stage
     for variant in list_observed_hazards(
         stage_case.variant, old_node, new_node, [stop.node for stop in first.pod_stops]
     ):
-        spec = replace(stage_case.case.spec, begin=variant.spec.begin)
+        leaders = variant.spec.leaders if variant.sb_leader else stage_case.case.spec.leaders
+        spec = replace(stage_case.case.spec, begin=variant.spec.begin, leaders=leaders)
         yield StageCase("calm", variant, replace(stage_case.case, spec=spec))
 
 

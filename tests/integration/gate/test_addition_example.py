@@ -46,6 +46,15 @@ def test_example_stalls_sb_without_transfers() -> None:
     assert all(word in fix for word in ("transfer-leadership", "max-stall", str(EXAMPLE.relative_to(ROOT))))
 
 
+@pytest.mark.parametrize(("call", "exit_code"), [("move_nb_leader || true", 0), ("true", 1)])
+def test_first_runs_of_gate_fail_example_only_without_transfers(call, exit_code, tmp_path):
+    path = tmp_path / EXAMPLE.name
+    path.write_text(EXAMPLE.read_text().replace("move_nb_leader || true", call))
+    options = ("--members", "3", "--kube-ovn", "v1.16.2", "--runs", "1", "--jobs", "1", "--replays", "0")
+    result = ovnswap("gate", str(path), *options, "--", NEW_NODE)
+    assert result.exit_code == exit_code, result.output
+
+
 def test_lint_does_not_infer_cluster_size_from_arithmetic() -> None:
     result = ovnswap("lint", str(EXAMPLE), "--", NEW_NODE)
     assert result.exit_code == 0, result.output

@@ -125,10 +125,12 @@ def test_runbook_gets_requested_size(tmp_path):
 def test_following_fix_removes_stall_of_old_northd(tmp_path):
     correct, path = (PAIRS_DIR / "add_fifth.sh").read_text(), tmp_path / "add.sh"
     spec = replace(SPEC, members=4, spares=1)
+    first, *_, last, new = spec.node_names()
+    spec = replace(spec, leaders=(first, last))  # An election in sb would release the lock of the old ovn-northd.
 
     def run(text, seed):
         path.write_text(text)
-        return Script(path, spec.node_names()[4:]).run(Case(SCRIPT_REQUEST, spec, seed=seed))
+        return Script(path, (new,)).run(Case(SCRIPT_REQUEST, spec, seed=seed))
 
     careless = correct.replace("$appctl cluster/failure-test transfer-leadership", "true")
     seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).stall)

@@ -2,6 +2,9 @@
 
 The hazards are an old node that is the leader, old database files on the new node, and a new member that becomes the
 leader of nb while the other pods' NODE_IPS does not list it.
+
+The last hazard stalls sb only while an outdated pod holds ovn-northd's lock. An election in sb would release that lock,
+so another member leads sb than the one whose restart causes the election in nb.
 """
 
 from __future__ import annotations
@@ -21,7 +24,10 @@ def list_new_node_hazards(verb: str, variants: Sequence[ClusterVariant], new_nod
     """
     hazards = []
     for variant in old_files_variants(verb, variants, new_node):
-        hazards += [variant, replace(variant, node_with_old_files="", next_nb_leader=variant.node_with_old_files)]
+        elected = replace(variant, node_with_old_files="", next_nb_leader=variant.node_with_old_files)
+        if variant.spec.members > 2:  # One member must remain a follower, because the change may need one.
+            elected = replace(elected, sb_leader=variant.spec.node_names()[variant.spec.members - 1])
+        hazards += [variant, elected]
     return hazards
 
 
@@ -54,7 +60,9 @@ def list_observed_hazards(
     leaders = [old_node] if old_node in members else []
     if not has_new_node:
         return [replace(variant, chosen_leader=node) for node in leaders]
-    # The first restart of a remaining member causes an election while the most pods are outdated.
-    leaders += [node for node in stopped_nodes if node in members and node != old_node][:1]
     elected = [replace(variant, chosen_leader=node, next_nb_leader=new_node) for node in leaders]
+    # The first restart of a remaining member causes an election while the most pods are outdated.
+    if restarted := [node for node in dict.fromkeys(stopped_nodes) if node in members and node != old_node]:
+        sb_leader = restarted[-1] if len(restarted) > 1 else ""
+        elected.append(replace(variant, chosen_leader=restarted[0], next_nb_leader=new_node, sb_leader=sb_leader))
     return [replace(variant, node_with_old_files=new_node), *elected]
