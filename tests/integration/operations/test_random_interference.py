@@ -245,8 +245,8 @@ def wipe(lab: SimulatedExecutor, node: str) -> None:
     ("command", "step", "cut_off"),
     [
         (("add", f"{NODE}6"), "wait for the kube-ovn-controller", ""),
-        (("repair", f"{NODE}2"), "remove the old nb", ""),
-        (("repair", f"{NODE}2"), "remove the old nb", "restart the pod"),
+        (("repair", f"{NODE}2"), "remove the old sb", ""),
+        (("repair", f"{NODE}2"), "remove the old sb", "restart the pod"),
     ],
     ids=["add", "repair", "recovery cut off"],
 )
