@@ -125,6 +125,8 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         lines += client_lines(run.history, run.end)
     if run.lowest_tolerance:
         worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
+        if run.backend == "kube":
+            worst += " (polls can miss a short restart)"
         lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
     lines += _unobserved_lines(run)
     lines += _unplanned_stop_lines(run.unplanned_stops)
