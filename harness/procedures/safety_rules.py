@@ -186,7 +186,9 @@ LEADERS_LISTED = SafetyRule(
         "plan.sh:list_leaders",
     ),
 )
-KICK_QUORUM = _declare_precondition(kick_quorum.RULE, (steps.Remove,))
+KICK_QUORUM = _declare_precondition(
+    kick_quorum.RULE, (steps.Remove,), code=("harness.cluster.health:removal_keeps_quorum", "plan.sh:trouble_of")
+)
 KICKS_TOGETHER = SafetyRule(
     "KICKS-TOGETHER",
     "The second kick waits only for a quorum, because the old node's pod fails its health check after the first.",
