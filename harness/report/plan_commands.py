@@ -28,7 +28,7 @@ from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentK
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
 from harness.report.exports.check_commands import format_label_selector
-from harness.report.exports.guarded_commands import add_checks, check_client_ports
+from harness.report.exports.guarded_commands import add_checks, check_remaining_members
 from harness.report.exports.reversed_runs import find_closing_step, format_closing_command
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
@@ -111,7 +111,7 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
                 else (_list_labeled_nodes_command(projected, [node.name for node in projected.labelled()]),)
             )
         if len(lines_by_step) == first_check and isinstance(step, AwaitInOrder) and _is_membership_change(steps):
-            lines += tuple(check_client_ports(projected, [*find_old_addresses(steps), *step.down]))
+            lines += tuple(check_remaining_members(projected, [*find_old_addresses(steps), *step.down]))
         lines = add_checks(step, projected, lines)
         if len(lines_by_step) == closing_step:
             lines = (format_closing_command(steps, view), *lines)

@@ -28,8 +28,8 @@ RULE = Precondition(
     "A running member is restarted or kicked only if the remaining members have enough disk space for a compaction.",
     apply="Runs df with each status query, and waits until there is enough space, but never between the two kicks.",
     guide=WITHHELD_BY_GUIDE,
-    script="Runs df before each restart and before the first kick.",
-    commands="Run df before each restart and before the first kick.",
+    script="Runs df in the first step, before each restart and before the first kick.",
+    commands="Run df in the first step, before each restart and before the first kick.",
     script_functions=("low_disk_space",),
 )
 

@@ -1,13 +1,14 @@
 # The functions of DISK-SPACE. See disk_space.py for the rule.
 
-# low_disk_space: fail if a remaining member has no space for a compaction,
-# unless the operator has accepted that. A check that cannot run is a warning.
+# low_disk_space [IP...]: fail if a remaining member, other than those at the
+# IPs, has no space for a compaction, unless the operator has accepted that.
+# A check that cannot run is a warning.
 low_disk_space() (
   check='
 @DISK_SPACE_SCRIPT@
   '
   rows=$(pods) || query_failed "$rows"
-  rows=$(echo "$rows" | awk -F'|' -v old=" $old_ips " '
+  rows=$(echo "$rows" | awk -F'|' -v old=" $old_ips $* " '
     $5 == "True" && $7 == "" && index(old, " " $3 " ") == 0 {
       print $1 "|" $2
     }')

@@ -62,6 +62,12 @@ def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Ite
     return map(_tag_safety_rule, client_ports.print_check(view, old_addresses))
 
 
+def check_remaining_members(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
+    """Yield the checks of the client ports and the disk space of the members, except those at ``old_addresses``."""
+    yield from check_client_ports(view, old_addresses)
+    yield from map(_tag_safety_rule, disk_space.print_check(view, old_addresses))
+
+
 def _tag_safety_rule(line: str) -> str:
     """Add the tag of the :class:`SafetyRule` to the printed check of a precondition."""
     precondition = find_tag(line, Precondition)

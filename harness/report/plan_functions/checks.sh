@@ -8,6 +8,7 @@ look() (
   shift
   # shellcheck disable=SC2086 # Split the list into node names.
   labelled $nodes && until_so 9 'healthy database files' damaged "$@" &&
+    until_so 9 'disk space' low_disk_space "$@" &&
     in_order "$@" && check_strategy &&
     check_client_ports "$@" && until_so 9 'the file check' damaged_members "$@"
 )

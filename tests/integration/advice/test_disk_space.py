@@ -15,7 +15,8 @@ from harness.procedures import steps
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules import disk_space
-from harness.report.plan_script import required_functions
+from harness.report.plan_commands import step_commands
+from harness.report.plan_script import required_functions, variable_assignments
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
@@ -83,6 +84,28 @@ def test_full_disk_does_not_block_second_kick() -> None:
     assert "low-disk-space" not in {finding.check.id for finding in blocking_findings(view, [SPEC.address(C)])}
     assert disk_space.before_kick.check(plan.steps[second_kick], view) is None
     assert SPEC.address(C) in health.member_hosts(view, Database.SB)
+
+
+def test_full_disk_is_reported_before_member_that_it_makes_unresponsive() -> None:
+    lab = create_lab()
+    fill_disk(lab, C)
+    lab.client().start()
+    lab.sleep(20.0)
+    ids = [check.id for check in findings(lab.view())]
+    assert ids.index("low-disk-space") < ids.index("ALIVE")
+
+
+@pytest.mark.parametrize(("node", "passes"), [(A, False), (C, True)], ids=["remaining node", "old node"])
+def test_first_step_of_exports_fails_only_if_remaining_disk_is_full(node: str, passes: bool) -> None:
+    lab = create_lab()
+    view = lab.view()
+    plan = build_plan(REPLACE, view, lab.files)
+    fill_disk(lab, node)
+    (printed,) = (line.command for line in step_commands(plan.steps, view)[0] if line.rule == "DISK-SPACE")
+    assert (run_command(lab, printed).code == 0) is passes
+    script = [required_functions(["look"]), *variable_assignments(plan.steps, view)]
+    result = run_command(lab, "\n".join([*script, plan.steps[0].called(view, first=True) + " 2>&1"]))
+    assert (result.code == 0, "DISK-SPACE" in result.out) == (passes, not passes), result.out
 
 
 @pytest.mark.parametrize(("accepted", "passes"), [(A, True), (B, False)])

@@ -81,6 +81,7 @@ CATALOGUE: tuple[Condition, ...] = (
         nodes.detect_missing_pod,
     ),
     *(non_members.detect_kicked_server, nb_leader.detect_unlisted_nb_leader),
+    disk_space.detect_low_space,  # A full disk makes a member unresponsive, and waiting does not fix that.
     *(
         non_members.detect_start_without_files,
         plan_blockers.detect_unresponsive_member,
@@ -88,7 +89,7 @@ CATALOGUE: tuple[Condition, ...] = (
     ),
     *(majority.detect_missing_connection, majority.detect_missing_northd),
     *(client_ports.detect_blocked_port, client_ports.detect_unchecked_ports),
-    *(disk_space.detect_low_space, disk_space.detect_unchecked_space),
+    disk_space.detect_unchecked_space,
     *(logged_faults.detect_recent_error, logged_faults.detect_possible_error, logged_faults.detect_unread_logs),
     _empty_nb.detect_unread_ports,
     *(symptoms.northd_failure, symptoms.stale_client, symptoms.wrong_leader_label, symptoms.file_not_verified),
