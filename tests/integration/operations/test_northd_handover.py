@@ -187,7 +187,7 @@ def test_fault_free_replacement_stalls_briefly(versions, members, role, pause):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("route", "seed"), [("apply", 13), ("guide", 13), ("plan.sh", 3)])
+@pytest.mark.parametrize(("route", "seed"), [("apply", 13), ("guide", 13), ("plan.sh", 6)])
 @pytest.mark.parametrize("can_control_northd", [True, False])
 def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, tmp_path, monkeypatch):
     """In these schedules, OVSDB chooses the new node to lead nb while an outdated pod runs the active ovn-northd."""
