@@ -101,6 +101,8 @@ def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
 )
 def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, verdict: str, why: str) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
+    # Neither addition moves the leader of nb off the new node, so the limit must allow the shorter stall of sb.
+    subject = replace(subject, max_stall=55.0)
     result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.verdict == verdict, result.reasons
     assert [why in failure.words for failure in result.failures] == [True] * bool(why)
