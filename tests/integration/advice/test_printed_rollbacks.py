@@ -159,6 +159,16 @@ def test_rollback_restores_cluster_without_deletion_costs(change: Change, tmp_pa
         assert roll_back(trial, run_runbook, instruction, number) == []
 
 
+def test_rollback_restores_cluster_while_old_pod_terminates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rollbacks, "READING_SECONDS", 0.0)
+    with closing(Trial(REMOVE, 11, tmp_path)) as trial:
+        number = find_roll_step(trial, 2)
+        instruction = rollbacks.read_from_runbook(render(trial, render_runbook), number)
+        run_steps(trial, run_runbook, 1, number)
+        assert trial.lab.view().central_pod(trial.plan.old.node).terminating
+        assert roll_back(trial, run_runbook, instruction, number) == []
+
+
 @pytest.mark.parametrize("change", [ADD, REPLACE], ids=str)
 def test_rollback_restores_cluster_if_new_node_cannot_join(change: Change, tmp_path: Path) -> None:
     """This is the usual reason for a rollback: the step does not finish."""

@@ -164,7 +164,8 @@ def _is_down(view: ClusterView, host: str) -> bool:
     if node is None or not node.ready:
         return True
     pod = view.central_pod(node.name)
-    if pod is None or host not in _read_node_ips(pod):
+    # The model has no terminating pods. Their servers were told to stop, which does not show that they cannot start.
+    if pod is None or not pod.active or host not in _read_node_ips(pod):
         return False  # The model itself knows that this member starts once it has a pod that lists it.
     databases = (database for database in DATABASES if host in health.member_hosts(view, database))
     return any(host not in health.live_hosts(view, database) for database in databases)
