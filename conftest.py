@@ -18,6 +18,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import harness.pytest_plugin
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 
 pytest_plugins = ("ci.tiers", "ci.sampling", "ci.time_budget", "ci.searches.plugin")
@@ -101,7 +102,7 @@ class LoadAwareClusterFactory:
         return getattr(self._factory, name)
 
     def __call__(self, spec: ClusterSpec | None = None, tape: Any = None) -> Any:
-        spec = spec or ClusterSpec(members=self._members)
+        spec = spec or ClusterSpec(members=self._members, versions=V1_13_OVS_3_1)
         return self._factory(replace(spec, time_scale=spec.time_scale * load_factor()), tape)
 
 

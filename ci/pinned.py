@@ -11,6 +11,8 @@ from harness.cluster import Versions
 
 V1_13_15 = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.3.5")
 """The last Kube-OVN release without header files, with the OVS that it ships."""
+V1_13_OVS_3_1 = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
+"""The same release with the OVS of Debian 12, on which the tests with real servers run."""
 V1_16_2 = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5.4")
 """Kube-OVN v1.16.2 with the OVS that it ships. Its leader checker can end a container after a leadership transfer."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.cluster_matrix import (
     VERSION_PROFILES,
 )
@@ -47,7 +48,7 @@ def upstream(name: str = "change.md") -> Subject:
 
 def exported(members: int = 3) -> bytes:
     """Return the runbook that ``ovnswap plan remove -o md`` exports."""
-    with closing(create("sim", ClusterSpec(members=members, spares=1))) as lab:
+    with closing(create("sim", ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
         return render_runbook(plan, plan.forecast(view), view).encode()

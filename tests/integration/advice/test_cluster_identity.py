@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import Plan
@@ -25,7 +26,7 @@ from tests.support.truth.two_clusters import TwoClusterTerminal, create_other_la
 
 pytestmark = pytest.mark.slow
 
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 REPLACE = PlanRequest("guarded", "replace", THIRD, SPARE)
 REMOVE = PlanRequest("guarded", "remove", THIRD)

@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.remedies import diagnose
@@ -39,7 +40,7 @@ def test_following_advice_corrects_wrong_value(search) -> None:
 @pytest.fixture(scope="module")
 def capture():
     """Return a function that captures the output of commands in a healthy cluster."""
-    with closing(Lab(ClusterSpec(members=3, spares=1), Tape(seed=1))) as lab:
+    with closing(Lab(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:
         yield lambda *commands: "".join(f"$ {command}\n{run_command(lab, command).out}" for command in commands)
 
 

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -27,7 +28,7 @@ from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 
 pytestmark = pytest.mark.slow
 
-A, B, C, D = ClusterSpec(members=4).node_names()[:4]
+A, B, C, D = ClusterSpec(members=4, versions=V1_13_OVS_3_1).node_names()[:4]
 REPLACE, STOP = ("replace", C, "--with", D), ("stop", B)
 CENTRAL, CONTROLLER = "deployment/ovn-central -n kube-system", "deployment/kube-ovn-controller -n kube-system"
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cli import change_output
 from harness.cluster import CENTRAL as CENTRAL_NAME
 from harness.cluster import DATABASES, Database, rollout_order
@@ -283,7 +284,7 @@ def test_printed_deletion_ends_rollout_that_waits_for_not_ready_node(environment
 
 
 def test_printed_deletion_restarts_agent_whose_reset_failed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(Lab(ClusterSpec(), Tape(seed=1))) as lab:
+    with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:
         executor, before = (
             connect_kube_executor(lab, tmp_path, monkeypatch),
             {pod.name for pod in lab.kube.pods_of("ovs")},

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
 from tests.support.installer_rerun import assert_original_cluster, create_simulated_site, read_rows, rerun_installer
 from tests.support.known_failures import KnownFailure, stored_cases
 
-A, B, C, D, E = ClusterSpec(members=5).node_names()
+A, B, C, D, E = ClusterSpec(members=5, versions=V1_13_OVS_3_1).node_names()
 
 
 @pytest.mark.slow

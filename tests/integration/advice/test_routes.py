@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.exports.shell import ExportShell
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -53,7 +54,7 @@ def test_measurement_detects_lost_rows_and_lost_quorum(monkeypatch: pytest.Monke
 
 
 def test_script_makes_same_changes_in_built_in_shell_as_in_real_shell(tmp_path: Path, monkeypatch) -> None:
-    with closing(Lab(ClusterSpec(), Tape(seed=None))) as lab:
+    with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=None))) as lab:
         view = lab.view()
         plan = build_plan(PlanRequest("guarded", "remove", OLD_NODE), view, lab.files)
         real = plan_script.run(lab, render_script(plan, plan.forecast(view), view), tmp_path).calls

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
+
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 import re
@@ -23,7 +25,15 @@ from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
 
 NODES = (("n1", "10.1.0.1"), ("n2", "10.1.0.2"), ("n3", "10.1.0.3"), ("n4", "10.1.0.4"))
-SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="ovn", label=("acme/ovn", "yes"), directory="/srv/ovn")
+SPEC = ClusterSpec(
+    members=3,
+    spares=1,
+    nodes=NODES,
+    namespace="ovn",
+    label=("acme/ovn", "yes"),
+    directory="/srv/ovn",
+    versions=V1_13_OVS_3_1,
+)
 
 
 @pytest.fixture(scope="module")

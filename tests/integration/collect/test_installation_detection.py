@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
@@ -26,7 +27,7 @@ from tests.support.messages import mentions
 
 NODES = tuple((f"host-{name}", f"10.9.0.{number}") for number, name in enumerate("abcd", 11))
 A, B, C, D = (name for name, _ in NODES)
-SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"))
+SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"), versions=V1_13_OVS_3_1)
 Objects = list[dict[str, Any]]
 dump_yaml = partial(yaml.dump, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper))
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.api_server import Socket, api_server, kubeconfig
@@ -20,7 +21,7 @@ from tests.support.collect.fake_kubectl import create_fake_kubectl
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
 def test_real_kubectl_produces_same_file_as_fake(tmp_path: Path) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
         stub = create_fake_kubectl(lab, tmp_path)
     file = stub.collect().stdout
 

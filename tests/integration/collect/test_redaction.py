@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.collect import redact, script
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
@@ -32,6 +33,7 @@ SPEC = ClusterSpec(
     namespace="acme-net",
     label=("acme.example/ovn", "acme-yes"),
     directory="/srv/acme/ovn",
+    versions=V1_13_OVS_3_1,
 )
 AWKS = [name for name in ("mawk", "gawk", "original-awk", "busybox") if shutil.which(name)]
 ERRORS = """$ kubectl -n acme-net exec ovn-central-1 -c ovn-central -- sh

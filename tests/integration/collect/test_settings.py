@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
@@ -14,7 +15,7 @@ from tests.support.collect.fake_kubectl import create_fake_kubectl
 
 
 def test_cluster_file_contains_rollout_settings_of_ovn_central(tmp_path: Path) -> None:
-    with closing(SimulatedExecutor(ClusterSpec())) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         text = create_fake_kubectl(lab, tmp_path).collect().stdout
     settings = read_cluster([Text("cluster.txt", text)]).view.workload(CENTRAL).settings
     assert isinstance(settings, WorkloadSettings)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.collect import collection_time, is_cluster_file, redact, script
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
@@ -27,7 +28,7 @@ REFUSED = ("damaged", "old", "truncated", "truncated, no end marker", "denied")
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
         healthy = create_fake_kubectl(lab, tmp_path_factory.mktemp("healthy")).collect().stdout
     check = re.findall(r".* check-cluster .*sb_db.db\n", healthy)[1]
     error = "ovsdb-tool: syntax error: /etc/ovn/ovnsb_db.db: parse error at offset 912 in header line"

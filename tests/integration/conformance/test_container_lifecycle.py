@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.cluster import CENTRAL, DATABASES, Database, Pod, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -17,7 +17,7 @@ from harness.lab import Lab
 from harness.scenario import leader
 
 NB = Database.NB
-FIRST, SECOND, THIRD = ClusterSpec().node_names()
+FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 CreateLab = Callable[[str], LabExecutor]
 
 

@@ -14,6 +14,7 @@ from unittest import mock
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from fake_kube.deployment import age_bucket
 from harness.cluster.spec import ClusterSpec
 from harness.pytest_plugin import OPTIONS_KEY
@@ -87,7 +88,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
     request.getfixturevalue("kind_cluster")
     from harness.executors.kind.executor import KindExecutor
 
-    lab = KindExecutor(ClusterSpec(members=3, spares=1), anew=False)
+    lab = KindExecutor(ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), anew=False)
     try:
         lab.release_lock()
         yield lab

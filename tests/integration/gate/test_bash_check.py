@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate import script_campaign
 from harness.addons.gate._scripts import bash_comparison
 from harness.addons.gate._scripts.bash_check import BashOutcome
@@ -24,7 +25,7 @@ from tests.support.cli import ovnswap
 needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 
 OPTIONS = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--runs", "1", "--jobs", "1")
-CASE = Case(SCRIPT_REQUEST, ClusterSpec())
+CASE = Case(SCRIPT_REQUEST, ClusterSpec(versions=V1_13_OVS_3_1))
 ANNOTATE = "kubectl annotate node kube-ovn-control-plane --overwrite"
 STOP_ALL = "kubectl -n kube-system scale deployment ovn-central --replicas=0"
 IS_BASH = "[[ $- == *B* ]]"

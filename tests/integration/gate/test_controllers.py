@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.controllers import campaign, single_run
 from harness.addons.controllers.campaign import EventResults
 from harness.addons.controllers.single_run import (
@@ -41,7 +42,7 @@ needs_sandbox = pytest.mark.skipif(
 )
 sampled = pytest.mark.sampled("controllers", 3)
 EVENTS = machine_events.parse_events(machine_events.BUILTIN_EVENTS.read_text(), "ours")
-OLD_NODE = ClusterSpec().node_names()[2]
+OLD_NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[2]
 SHORT_EVENTS_TOML = '[quiet]\nsteps = ["wait 1"]\n[gone]\nsteps = ["stop follower", "delete follower"]'
 SHORT_EVENTS = machine_events.parse_events(
     f'{SHORT_EVENTS_TOML}\n[two]\nsteps = ["stop follower", "stop another"]', "short"
@@ -143,7 +144,10 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ControllerRunner:
     def run_source(text: str, event: str = "quiet", fault: ControllerFault | None = None) -> ControllerRun:
         (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
         return run_controller(
-            Controller(f"{sys.executable} controller.py", tmp_path), SHORT_EVENTS[event], ClusterSpec(), fault
+            Controller(f"{sys.executable} controller.py", tmp_path),
+            SHORT_EVENTS[event],
+            ClusterSpec(versions=V1_13_OVS_3_1),
+            fault,
         )
 
     return run_source
@@ -279,7 +283,7 @@ def test_failure_is_attributed_to_harmful_request_among_harmless_ones(
 ) -> None:
     """The controller sends harmless requests both before and after the faulty one."""
     monkeypatch.setattr(single_run, "SETTLE_SECONDS", 400.0)
-    spec, event = ClusterSpec(members=members), SHORT_EVENTS["gone"]
+    spec, event = ClusterSpec(members=members, versions=V1_13_OVS_3_1), SHORT_EVENTS["gone"]
     controller = Controller(f"{sys.executable} wrong.py {mistake}", CONTROLLERS_DIR)
     faults = campaign.CampaignSettings(spec, None, fault, None, 1, (), CONTROLLERS_DIR).select_faults(())
     results = EventResults(
@@ -314,9 +318,9 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
     for seed in range(50):
         rng = random.Random(seed)
         results = EventResults("dead", EVENTS["dead"], make_run(0), make_run(None))
-        cause = campaign.add_causes(Controller("manager", CONTROLLERS_DIR), ClusterSpec(), [results], jobs, StopFlag())[
-            0
-        ].causing_request
+        cause = campaign.add_causes(
+            Controller("manager", CONTROLLERS_DIR), ClusterSpec(versions=V1_13_OVS_3_1), [results], jobs, StopFlag()
+        )[0].causing_request
         assert cause == [entry for entry in results.calm.changes if entry.what == central][1], seed
 
 
@@ -338,7 +342,7 @@ time.sleep(1e6)
 """
     (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
     controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
-    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec())
+    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
     assert run.output.split() == ["ours", "ours", "hello", "key", "3", "403"]
     assert run.unsupported_objects == ("Certificate serving",)
     assert (run.service_account, run.denied_requests) == (
@@ -380,7 +384,7 @@ def test_privileged_workload_in_manifests_is_reported_unless_it_is_controller(
     (tmp_path / "all.yaml").write_text("\n---\n".join(map(json.dumps, manifests)))
     (tmp_path / "controller.py").write_text("import time\ntime.sleep(1e6)\n")
     controller = Controller(f"{sys.executable} controller.py", tmp_path, tmp_path / "all.yaml")
-    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec())
+    run = run_controller(controller, SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
     assert [change.split()[0] for change in run.unsupported_changes] == ["daemonset/agent"]
 
 
@@ -465,7 +469,7 @@ def test_controller_exit_is_not_counted_as_crash_while_lab_lags_behind_real_time
     settings = {"WARM_UP_SECONDS": 1.0, "SETTLE_SECONDS": 10.0, "MAX_LAB_LAG": -1.0, "MAX_REAL_TIME_OVERRUN": -1e6}
     for name, value in settings.items():
         monkeypatch.setattr(single_run, name, value)
-    run = run_controller(Controller("false", tmp_path), SHORT_EVENTS["quiet"], ClusterSpec())
+    run = run_controller(Controller("false", tmp_path), SHORT_EVENTS["quiet"], ClusterSpec(versions=V1_13_OVS_3_1))
     assert re.search(r"ovnswap: .*\bcrash\b.*\d+ s", run.output)
     assert not run.reasons
 
@@ -591,7 +595,7 @@ time.sleep(1e6)
     ],
 )
 def test_naive_controller_gets_expected_verdict_for_each_node_event(mode: str, event: str, end: str) -> None:
-    spec = ClusterSpec(spares=3)
+    spec = ClusterSpec(spares=3, versions=V1_13_OVS_3_1)
     run = run_controller(Controller(f"{sys.executable} rough.py {mode}", CONTROLLERS_DIR), EVENTS[event], spec)
     assert next((reason.end for reason in run.reasons), "") == end, run.reasons
 
@@ -600,7 +604,9 @@ def test_naive_controller_gets_expected_verdict_for_each_node_event(mode: str, e
 @needs_sandbox
 def test_repeated_controller_run_has_same_digest() -> None:
     controller = Controller(f"{sys.executable} rough.py kicks", CONTROLLERS_DIR)
-    first, second = (run_controller(controller, EVENTS["back-deleted"], ClusterSpec()) for _ in range(2))
+    first, second = (
+        run_controller(controller, EVENTS["back-deleted"], ClusterSpec(versions=V1_13_OVS_3_1)) for _ in range(2)
+    )
     assert first.digest == second.digest
 
 
@@ -700,7 +706,7 @@ def test_gate_reports_faults_skipped_due_to_time_budget(tmp_path: Path, monkeypa
 @needs_sandbox
 def test_example_controller_survives_temporary_node_outage() -> None:
     command = f"{sys.executable} -m kopf run -A --standalone examples/controller/members.py"
-    run = run_controller(Controller(command, ROOT), EVENTS["back"], ClusterSpec())
+    run = run_controller(Controller(command, ROOT), EVENTS["back"], ClusterSpec(versions=V1_13_OVS_3_1))
     assert not run.reasons
     assert not run.unsupported_changes
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from bench.pairs import PAIRS_DIR
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.addons.gate._scripts.explanation import explain_script_failure
 from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
@@ -44,7 +44,7 @@ def test_lab_starts_with_labels_on_leaders(moved, seed):
 
 
 def test_settled_lab_starts_without_delay():
-    case = Case(SCRIPT_REQUEST, ClusterSpec())
+    case = Case(SCRIPT_REQUEST, ClusterSpec(versions=V1_13_OVS_3_1))
     with closing(open_lab(case)) as lab, closing(executors.create("sim", case.spec)) as new:
         assert lab.now() == new.now()
 

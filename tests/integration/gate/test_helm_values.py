@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
@@ -17,7 +18,7 @@ from tests.support.lab.session import needs_kubectl
 pytestmark = pytest.mark.slow
 
 OK, FAILED, INCONCLUSIVE = ExitCode.OK, ExitCode.FAILED, ExitCode.INCONCLUSIVE
-SPEC = ClusterSpec()
+SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 FIRST, ALL = SPEC.addresses()[0], ",".join(SPEC.addresses())
 V1, V2 = (f"helm upgrade kube-ovn kubeovn/{chart} -n kube-system --wait" for chart in ("kube-ovn", "kube-ovn-v2"))
 FILES = {

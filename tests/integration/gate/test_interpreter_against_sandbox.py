@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.script_campaign import build_script_case
 from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
@@ -58,7 +59,9 @@ def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...
 
 
 def run_both_ways(path: Path) -> list[tuple[object, ...]]:
-    spec = build_script_case(path, ClusterSpec(spares=1), None, ARGUMENTS.get(path.name, ())).spec
+    spec = build_script_case(
+        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), None, ARGUMENTS.get(path.name, ())
+    ).spec
     return [run_outcome(path, spec, method) for method in (script_run.INTERPRETED, script_run.SANDBOX)]
 
 

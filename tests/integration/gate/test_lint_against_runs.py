@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.subject import lint_parsable_parts
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks import reader
@@ -48,7 +49,9 @@ def test_harmful_script_always_has_lint_error(tmp_path: Path, search) -> None:
     script = search.keep("script", lambda: mutate((RUNBOOKS / name).read_text(encoding="utf-8"), search.seed))
     path = tmp_path / name
     path.write_text(script, encoding="utf-8")
-    run = script_run.run_script(path, script_run.infer_program_cluster(path, ClusterSpec(spares=1)))
+    run = script_run.run_script(
+        path, script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    )
     data = path.read_bytes()
     clean = bool(reader.infer_clusters(data, name)) and all(
         finding.level != ERROR for finding in lint_parsable_parts(data, name)
@@ -113,7 +116,7 @@ def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monke
     text = re.sub("NODE_IPS=192.168.70.4[^;]*", CORRECT_NODE_IPS, (RUNBOOKS / mistake.name).read_text(encoding="utf-8"))
     path = tmp_path / mistake.name
     path.write_text(text, encoding="utf-8")
-    spec = script_run.infer_program_cluster(path, ClusterSpec(spares=1))
+    spec = script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
     assert [
         finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name) if finding.level == ERROR
     ] == []

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.addons.runbooks.execution_method import format_execution_method
@@ -55,7 +55,9 @@ def test_manual_removal_passes_gate_as_written(page):
     ],
 )
 def test_manual_removal_stops_safely_if_node_is_lost(fault):
-    run = run_script(ENGLISH, infer_program_cluster(ENGLISH, ClusterSpec(), ()), [PlannedFault.parse(fault)])
+    run = run_script(
+        ENGLISH, infer_program_cluster(ENGLISH, ClusterSpec(versions=V1_13_OVS_3_1), ()), [PlannedFault.parse(fault)]
+    )
     assert (run.code, run.failures) == (1, ()), run.output
 
 
@@ -120,7 +122,7 @@ def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
 @pytest.mark.slow
 @pytest.mark.parametrize("kubernetes", [(1, 20), (1, 34)], ids=["1.20", "1.34"])
 def test_manual_removal_completes_with_real_bash_and_kubectl(kubernetes):
-    spec = ClusterSpec(versions=replace(ClusterSpec().versions, kubernetes=kubernetes))
+    spec = ClusterSpec(versions=replace(ClusterSpec(versions=V1_13_OVS_3_1).versions, kubernetes=kubernetes))
     spec = infer_program_cluster(ENGLISH, spec, ())
     run = run_script(ENGLISH, spec, way=SANDBOX)
     assert (run.code, run.failures) == (0, ()), run.output

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.sandbox import program_paths
 from harness.addons.runbooks.execution.script_run import SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
@@ -15,7 +16,7 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
-SPEC = ClusterSpec()
+SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 NODE = SPEC.node_names()[2]
 PLAY = "- hosts: {hosts}\n  gather_facts: false\n  vars: {{tools: /usr/local/bin}}\n  tasks:\n    - {task}\n"
 CORDON_PLAY = PLAY.format(hosts=NODE, task="command: '{{ tools }}/kubectl cordon {{ inventory_hostname }}'")

@@ -13,6 +13,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate import script_stages
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.result import GateResult, StageResult, compute_metrics
@@ -313,7 +314,9 @@ def test_sandbox_records_unsupported_change_even_if_error_is_suppressed(tmp_path
         ERROR_SUPPRESSIONS[(seed + UNSUPPORTED_CHANGES.index(entry)) % len(ERROR_SUPPRESSIONS)].replace("{}", entry)
         for entry in commands
     ]
-    run = script_run.run_script(Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3))
+    run = script_run.run_script(
+        Path(write(tmp_path, "a.sh", "\n".join([HEAD, *lines, ":"]))), ClusterSpec(members=3, versions=V1_13_OVS_3_1)
+    )
     recorded = {entry.line for entry in run.refused if entry.changes}
     assert [line for number, line in enumerate(lines, 2) if number not in recorded] == []
 
@@ -326,7 +329,7 @@ def test_interpreter_records_unsupported_change_or_rejects_script(tmp_path: Path
     )
     try:
         outcome = script_run.run_script(
-            Path(write(tmp_path, "a.sh", text)), ClusterSpec(), way=script_run.INTERPRETED
+            Path(write(tmp_path, "a.sh", text)), ClusterSpec(versions=V1_13_OVS_3_1), way=script_run.INTERPRETED
         ).refused
     except BadInput as error:
         outcome = str(error)
@@ -353,7 +356,9 @@ MISSING_COMMAND_PROGRAMS = {
 def test_missing_executable_is_recorded_in_any_language(tmp_path: Path, name: str, changes: list[str]) -> None:
     if name == "Makefile" and shutil.which("make") is None:
         pytest.skip("needs make: apt-get install make")
-    run = script_run.run_script(Path(write(tmp_path, name, MISSING_COMMAND_PROGRAMS[name])), ClusterSpec(members=3))
+    run = script_run.run_script(
+        Path(write(tmp_path, name, MISSING_COMMAND_PROGRAMS[name])), ClusterSpec(members=3, versions=V1_13_OVS_3_1)
+    )
     assert run.code == 0, run.output
     assert [entry.what.partition(":")[0] for entry in run.refused if entry.changes] == changes
 
@@ -387,7 +392,7 @@ def test_gate_includes_sourced_files(tmp_path: Path) -> None:
 @needs_kubectl
 def test_script_that_waits_for_lost_node_without_timeout_gets_warning(tmp_path: Path) -> None:
     text = f"#!/bin/sh\n{KUBECTL} set env ds/ovs-ovn OVN_REMOTE_PROBE_INTERVAL=1\n{KUBECTL} rollout status ds/ovs-ovn\n"
-    path, spec = Path(write(tmp_path, "wait.sh", text)), ClusterSpec(spares=1)
+    path, spec = Path(write(tmp_path, "wait.sh", text)), ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
     run = script_run.run_script(path, spec, [PlannedFault(1, Position.BEFORE, "node-loss", spec.node_names()[3])])
     assert (run.code, run.failures, run.waiting_line) == (None, (), 3)
     finding = check_missing_timeout(Subject(str(path), "run", "script", str(path), 1, text.encode()), run.last_call)
@@ -477,7 +482,9 @@ def test_gate_runs_mutated_versions_of_script_and_reports_each_result(tmp_path: 
 @needs_kubectl
 def test_immediately_interrupted_program_is_inconclusive(tmp_path: Path) -> None:
     path = write(tmp_path, "swap.sh", DELETE_LOOP_SCRIPT)
-    subject = Subject(path, "run", "script", path, 1, DELETE_LOOP_SCRIPT.encode(), base=ClusterSpec(spares=1))
+    subject = Subject(
+        path, "run", "script", path, 1, DELETE_LOOP_SCRIPT.encode(), base=ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
+    )
     subject_result = script_stages.gate_program(subject, GateSettings(should_stop=lambda: True))
     assert (subject_result.failures, subject_result.verdict) == ((), "nothing")
     assert subject_result.incomplete_reason.startswith("interrupted")
@@ -516,7 +523,7 @@ def test_common_operator_command_gets_expected_verdict(tmp_path: Path, text: str
 @in_a_sandbox
 @needs_kubectl
 def test_rebuilt_cluster_does_not_require_kicking_old_members(tmp_path: Path) -> None:
-    run = script_run.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec())
+    run = script_run.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec(versions=V1_13_OVS_3_1))
     violation = Violation("P6", "nb server 65e6 joins where 77b0 is still configured", at=90.0, database=Database.NB)
     end = replace(run.judged.end, violations=(str(violation),))
     with_violation = replace(run, judged=replace(run.judged, end=end))

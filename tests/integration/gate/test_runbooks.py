@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution_method import format_execution_method
 from harness.addons.runbooks.reader import InferredCluster
@@ -95,7 +95,10 @@ def test_example_runbook_is_adapted_to_larger_cluster(tmp_path):
 )
 def test_retarget_adapts_node_names_addresses_and_replicas_to_other_cluster(members, node, expected):
     nodes = (("a1", "10.0.0.1"), ("a11", "10.0.0.11"), ("a2", "10.0.0.2"))
-    spec, cluster = ClusterSpec(members), InferredCluster("remove", 1, "a11", ClusterSpec(nodes=nodes), False, True)
+    spec, cluster = (
+        ClusterSpec(members, versions=V1_13_OVS_3_1),
+        InferredCluster("remove", 1, "a11", ClusterSpec(nodes=nodes, versions=V1_13_OVS_3_1), False, True),
+    )
     text = r"a11 10.0.0.1\,10.0.0.2 ovn-central --replicas=2 grep 10.0.0.11."
     name, listed, replicas, address = expected.split()
     listed = re.sub(r"\d", r"172.18.0.\g<0>", listed)
@@ -148,12 +151,19 @@ def recovery(tmp_path):
 
 def test_recovered_database_survives_full_disk(recovery):
     fault = PlannedFault.parse("2:after:disk-full@kube-ovn-control-plane")
-    assert script_run.run_script(recovery, ClusterSpec(), [fault], way=script_run.INTERPRETED).failures == ()
+    assert (
+        script_run.run_script(
+            recovery, ClusterSpec(versions=V1_13_OVS_3_1), [fault], way=script_run.INTERPRETED
+        ).failures
+        == ()
+    )
 
 
 def test_client_stops_writing_before_recovery_starts(recovery):
     """Otherwise a follower's copy could lack the last write through no fault of the runbook."""
-    run = script_run.run_script(recovery, ClusterSpec(), seed=1, moved=True, way=script_run.INTERPRETED)
+    run = script_run.run_script(
+        recovery, ClusterSpec(versions=V1_13_OVS_3_1), seed=1, moved=True, way=script_run.INTERPRETED
+    )
     writes = run.judged.history.writes
     assert run.failures == ()
     assert writes

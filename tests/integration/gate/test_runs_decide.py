@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.script_campaign import lint_script_run
 from harness.addons.gate.subject import Subject, lint_parsable_parts
 from harness.addons.runbooks.execution.script_run import run_script
@@ -81,7 +82,7 @@ def test_gate_tests_health_check_of_rejoin_with_member_down(tmp_path, check, cod
 @pytest.mark.slow
 @pytest.mark.parametrize("waits", [True, False])
 def test_replacement_may_clear_files_only_after_rollout(tmp_path, waits):
-    spec = ClusterSpec(members=5, spares=1)
+    spec = ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1)
     old, new = spec.node_names()[1], spec.node_names()[5]
     addresses = ",".join(spec.address(name) for name in spec.node_names() if name != old)
     *lines, clear = KICKS.replace(CHECK, "").splitlines()

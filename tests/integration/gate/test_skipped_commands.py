@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.baselines.approvals import APPROVALS_FILE
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.cluster.spec import ClusterSpec
@@ -153,5 +154,5 @@ def test_skipped_line_says_not_supported_once(command: tuple[str, ...]) -> None:
 
 def test_lab_keeps_example_names_if_script_names_only_first_node() -> None:
     write_script("set -e", "ovnswap check stop kube-ovn-control-plane", "ssh kube-ovn-control-plane reboot")
-    spec = infer_program_cluster(Path("job.sh"), ClusterSpec())
-    assert set(spec.node_names()[: spec.members]) == set(ClusterSpec().node_names()[:3])
+    spec = infer_program_cluster(Path("job.sh"), ClusterSpec(versions=V1_13_OVS_3_1))
+    assert set(spec.node_names()[: spec.members]) == set(ClusterSpec(versions=V1_13_OVS_3_1).node_names()[:3])

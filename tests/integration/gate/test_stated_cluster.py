@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.cluster_matrix import OLD_FILES
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.report.text import gate_data
@@ -135,7 +136,7 @@ def test_pass_states_that_hazards_were_not_tested_if_script_changes_no_member(tm
 
 @pytest.mark.parametrize("has_fault", [False, True])
 def test_gate_reports_untested_hazards_only_if_cluster_starts_with_fault(has_fault, tmp_path):
-    spec = ClusterSpec(members=4, spares=1)
+    spec = ClusterSpec(members=4, spares=1, versions=V1_13_OVS_3_1)
     new_node = spec.node_names()[-1]
     spec = replace(spec, begin=((OLD_FILES, new_node),) if has_fault else ())
     (tmp_path / "change.sh").write_text(ADD)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution import script_run
@@ -81,7 +82,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     """Run ``lines`` as a script. Return each command's normalized output, and the changes made."""
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.command} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
-    run = script_run.run_script(path, ClusterSpec(spares=1), way=script_run.SANDBOX)
+    run = script_run.run_script(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), way=script_run.SANDBOX)
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))
     return output.split("==\n"), [(change.what, change.client_name) for change in run.changes]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.server.app import ApiServer
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
@@ -21,7 +22,7 @@ from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 from tests.support.truth.two_clusters import create_other_lab, read_uid
 
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 PLUGIN = "#!/bin/sh\nexec kubectl get namespace kube-system -o 'jsonpath=reached {.metadata.uid}'\n"
 """A stand-in for kubectl-ko, which also calls kubectl without --context."""
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab import client, practice_report
 from harness.addons.lab.clock import LabClock
@@ -36,7 +37,7 @@ class FakeWallClock:
 
 @pytest.fixture
 def cluster() -> Iterator[SimulatedExecutor]:
-    executor = executors.create("sim", ClusterSpec())
+    executor = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
     assert isinstance(executor, SimulatedExecutor)
     prepare(executor)
     yield executor

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
@@ -18,7 +19,7 @@ from harness.report.plan_commands import step_commands
 from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 *_, OLD_NODE, SPARE = SPEC.node_names()
 REQUESTS = {
     "remove": PlanRequest("guarded", "remove", OLD_NODE),

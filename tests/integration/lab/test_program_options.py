@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from fake_kube.objects import uid
 from harness import ClusterSpec, create_cluster
 from harness.addons.lab.change_log import ChangeLog
@@ -209,7 +210,7 @@ def _read_files(files, folder: str) -> Iterator[tuple[str, object]]:
 
 @contextmanager
 def open_lab() -> Iterator[Lab]:
-    with closing(create_cluster("sim", ClusterSpec())) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         yield Lab(cluster)
 
 
@@ -267,7 +268,7 @@ def test_command_changes_lab_when_its_options_are_harmless(command: str) -> None
         assert lab.is_changed_by("container", command)
 
 
-NODE = ClusterSpec().node_names()[0]
+NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]
 ACCEPTED_WRAPPERS = (
     f"ssh -qtt -i key -p 22 -l root -o BatchMode=yes {NODE}",
     f"ssh -nT root@{NODE} -oConnectTimeout=3 --",
@@ -288,7 +289,7 @@ DECLINED_WRAPPERS = (
 def test_wrapper_runs_command_when_its_options_are_harmless(tmp_path: Path, way: str) -> None:
     lines = [f"{wrapper} echo ran{number}" for number, wrapper in enumerate(ACCEPTED_WRAPPERS)]
     (tmp_path / "a.sh").write_text("\n".join([*lines, "echo 'echo piped' | sudo -s", ""]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(), way=way)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=way)
     assert run.output.split() == [*(f"ran{number}" for number in range(len(lines))), "piped"]
     assert not run.refused
 
@@ -304,6 +305,6 @@ def test_interpreter_declines_wrapper_with_unsupported_option(wrapper: str) -> N
 def test_sandbox_declines_wrapper_with_unsupported_option(tmp_path: Path) -> None:
     lines = [f"{wrapper} echo executed" for wrapper in DECLINED_WRAPPERS]
     (tmp_path / "a.sh").write_text("\n".join([*lines, ":"]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(), way=SANDBOX)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=SANDBOX)
     assert "executed" not in run.output
     assert {entry.line for entry in run.refused} == {*range(1, len(lines) + 1)}

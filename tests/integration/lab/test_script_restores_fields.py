@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
@@ -15,7 +16,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 
-SPEC = ClusterSpec()
+SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 UNAVAILABLE = bubblewrap.unavailable_reason()
 DEPLOYMENT = "deployment ovn-central -n kube-system"
 PROLOGUE = f"""

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution.program import runbook_to_script
@@ -27,7 +28,7 @@ needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"
 )
 sampled = pytest.mark.sampled("scripts as they are", 3)
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 KUBECTL = "kubectl -n kube-system"
 LITERAL = RUNBOOKS_DIR / "literal"
 """Scripts with hard-coded node names and addresses."""
@@ -58,7 +59,9 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
     echo it ran
     """
     try:
-        run = script_run.run_script(write_script(tmp_path, text), ClusterSpec(members=1), way=script_run.SANDBOX)
+        run = script_run.run_script(
+            write_script(tmp_path, text), ClusterSpec(members=1, versions=V1_13_OVS_3_1), way=script_run.SANDBOX
+        )
         assert bystander.poll() is None
     finally:
         bystander.kill()

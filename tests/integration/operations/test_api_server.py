@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster.spec import ClusterSpec
@@ -20,7 +21,10 @@ REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE)
 
 def test_server_dry_run_sends_patches_and_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    with closing(executors.create("sim", ClusterSpec(members=3, spares=1))) as lab, closing(ApiServer(lab)) as server:
+    with (
+        closing(executors.create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab,
+        closing(ApiServer(lab)) as server,
+    ):
         server.write_kubeconfig(tmp_path / "config")
         cluster_options = (
             "--kubeconfig",

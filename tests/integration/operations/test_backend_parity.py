@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
@@ -117,7 +118,10 @@ def test_restore_gives_same_result_with_both_executors(tmp_path: Path, monkeypat
     """A simulated database has no rows to compare, so skip the first step and use ``Executor.restore``."""
     monkeypatch.setattr("harness.procedures.steps.restore.can_restore_rows", lambda _executor: False)
     backup = create_backup(tmp_path / "nb.backup")
-    with closing(SimulatedExecutor(ClusterSpec(), Tape())) as native, closing(SimulatedExecutor(ClusterSpec())) as lab:
+    with (
+        closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as native,
+        closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1))) as lab,
+    ):
         real = connect_kube_executor(lab, tmp_path, monkeypatch)
         plan = restore(native.view(), str(backup))
         plan = replace(plan, steps=plan.steps[1:])

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -25,7 +26,7 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 from tests.support.truth.two_clusters import read_uid
 
-A, B, C = ClusterSpec().node_names()
+A, B, C = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 RECOVER = PlanRequest("guarded", "recover", "")
 OUTAGES = {
     "both databases": (("wipe", B), ("wipe", C)),

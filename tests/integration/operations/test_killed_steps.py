@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.server.app import ApiServer
@@ -130,7 +131,7 @@ def test_resume_finishes_after_kill_in_each_step(
 ) -> None:
     members, request, after = PROCEDURES[procedure]
     executors.import_backend("ovsdb")
-    lab = executors.create("ovsdb", ClusterSpec(members, spares=4 - members))
+    lab = executors.create("ovsdb", ClusterSpec(members, spares=4 - members, versions=V1_13_OVS_3_1))
     with closing(lab), closing(KillingServer(lab)) as server:
         plan = build_plan(request, lab.view(), lab.files)
         steps = [json.dumps(step.as_dict()) for step in plan.steps]

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import ScriptClock
 from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
@@ -109,7 +110,7 @@ def test_memory_advice_removes_warning_and_keeps_quorum():
 def test_memory_advice_has_no_commands_if_restart_would_lose_quorum(members, down):
     with create_lab("3.5.0", members=members) as lab:
         set_memory_limit(lab, "1Gi")
-        apply_initial_faults(lab, ClusterSpec(down=down))
+        apply_initial_faults(lab, ClusterSpec(down=down, versions=V1_13_OVS_3_1))
         assert [(check.id, check.commands) for check in size_findings(lab)] == [(MEMORY, ())]
 
 

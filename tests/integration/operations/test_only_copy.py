@@ -6,13 +6,14 @@ import json
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.operations.operators import Operators
 
-FIRST, SECOND, HOLDER, SPARE = ClusterSpec(members=3, spares=1).node_names()
+FIRST, SECOND, HOLDER, SPARE = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1).node_names()
 YES = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", HOLDER, "--with", SPARE, *YES)
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
@@ -74,7 +75,7 @@ def read_state(lab: Lab) -> tuple[object, ...]:
 
 
 def test_recovery_script_changes_nothing_if_first_change_is_declined(tmp_path: Path) -> None:
-    spec = ClusterSpec(members=3, begin=(("node-loss", SECOND), ("node-loss", THIRD)))
+    spec = ClusterSpec(members=3, begin=(("node-loss", SECOND), ("node-loss", THIRD)), versions=V1_13_OVS_3_1)
     lab = Lab(spec, Tape(seed=3))
     inject_initial_faults(lab, spec)
     view = lab.view()

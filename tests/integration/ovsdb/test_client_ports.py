@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
 from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import DATABASES, health
@@ -93,7 +94,7 @@ def test_probe_does_not_blame_firewall_if_pod_cannot_connect_at_all(setup):
 
 @pytest.mark.timeout(900)
 def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_path):
-    spec = ClusterSpec(members=3, spares=1, time_scale=0.4)
+    spec = ClusterSpec(members=3, spares=1, time_scale=0.4, versions=V1_13_OVS_3_1)
     *members, new = spec.node_names()
     with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
         if Capability.PARTITIONS not in lab.capabilities:
@@ -129,7 +130,7 @@ def test_replacement_stops_before_kick_and_finishes_after_ports_are_opened(tmp_p
 @pytest.mark.timeout(900)
 def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
     """Every ovn-northd is paused before the last step, so Raft and the ports are healthy."""
-    spec = ClusterSpec(members=3, spares=1, time_scale=0.4)
+    spec = ClusterSpec(members=3, spares=1, time_scale=0.4, versions=V1_13_OVS_3_1)
     with closing(create_cluster("ovsdb", spec)) as lab, closing(ApiServer(lab)) as api:
         api.write_kubeconfig(tmp_path / "config")
         env = {"OVNSWAP_BACKEND": "kube", "OVNSWAP_ALLOW_CLUSTER": api.cluster_uid(), "XDG_STATE_HOME": str(tmp_path)}

@@ -15,7 +15,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import Fault, FaultKind
@@ -127,7 +127,7 @@ def test_view_reports_version_of_installed_ovsdb_server(create_executor: Executo
 def test_executor_rejects_invalid_time_scale_and_unknown_version() -> None:
     from harness.cluster import Versions
 
-    for spec in (ClusterSpec(time_scale=0), ClusterSpec(versions=Versions(kube_ovn="v0.1.0"))):
+    for spec in (ClusterSpec(time_scale=0, versions=V1_13_OVS_3_1), ClusterSpec(versions=Versions(kube_ovn="v0.1.0"))):
         with pytest.raises(BadInput):
             OvsdbExecutor(spec)
 
@@ -360,7 +360,7 @@ def test_remove_rejects_paths_that_are_not_run_directories(tmp_path: Path, monke
 
 
 def test_kept_cluster_survives_close_and_sweep() -> None:
-    executor = OvsdbExecutor(ClusterSpec(members=1), keep=True)
+    executor = OvsdbExecutor(ClusterSpec(members=1, versions=V1_13_OVS_3_1), keep=True)
     pids = list(executor.machines.pids())
     executor.close()
     try:

@@ -10,6 +10,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
@@ -35,7 +36,7 @@ RECOVERIES = {
 def test_interrupted_recovery_completes_or_is_refused(verb: str, step: int) -> None:
     """A read-only step cannot be interrupted midway, so the fault is then injected before the step."""
     request, initial_faults, _ = RECOVERIES[verb]
-    spec = ClusterSpec(members=3, begin=initial_faults)
+    spec = ClusterSpec(members=3, begin=initial_faults, versions=V1_13_OVS_3_1)
     for position in ("during", "before"):
         summary = single_run.run(
             Case(request, spec, (PlannedFault.parse(f"{step}:{position}:operator-dies"),)), "ovsdb"
@@ -51,7 +52,11 @@ def test_interrupted_restore_completes_on_every_member(step: int, tmp_path) -> N
     path = tmp_path / "nb.backup"
     request = PlanRequest("guarded", "restore", str(path))
     for position in ("during", "before"):
-        case = Case(request, ClusterSpec(members=3), (PlannedFault.parse(f"{step}:{position}:operator-dies"),))
+        case = Case(
+            request,
+            ClusterSpec(members=3, versions=V1_13_OVS_3_1),
+            (PlannedFault.parse(f"{step}:{position}:operator-dies"),),
+        )
         with closing(open_lab(case, "ovsdb")) as lab:
             kept = write_rows(lab)
             shutil.copy(lab.backup(Database.NB, lab.view().leader(Database.NB)[0]).text, path)

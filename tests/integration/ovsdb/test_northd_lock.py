@@ -9,18 +9,19 @@ from importlib.resources import files
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_northd_script, is_running
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")
-NODES = ClusterSpec().node_names()
+NODES = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 
 
 @pytest.fixture
 def lab():
-    with Lab("ovsdb").closing(ClusterSpec()) as lab:
+    with Lab("ovsdb").closing(ClusterSpec(versions=V1_13_OVS_3_1)) as lab:
         yield lab
 
 

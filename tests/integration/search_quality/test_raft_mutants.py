@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from bench import hunt
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run
@@ -24,7 +25,7 @@ from tests.support.fake_raft import mutants
 pytestmark = pytest.mark.sampled("searches", 6)
 
 OLD_NODE = "kube-ovn-control-plane3"
-REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3))
+REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1))
 DEFAULT_FAULT_TYPES = ("crash", "restart", "partition", "pause")
 """The fault types to inject. The list is short, because a mutant may hold endless elections, which makes runs slow."""
 RUNS = 200

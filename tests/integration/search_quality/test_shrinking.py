@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run
@@ -16,7 +17,12 @@ from harness.tape import ScheduleSource
 pytestmark = pytest.mark.sampled("searches", 6)
 
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
-CASE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, spares=2), seed=3, depth=2)
+CASE = Case(
+    PlanRequest("guarded", "remove", OLD_NODE),
+    ClusterSpec(members=3, spares=2, versions=V1_13_OVS_3_1),
+    seed=3,
+    depth=2,
+)
 NOISE = (PlannedFault.parse(f"2:before:pause@{OLD_NODE}"), PlannedFault.parse("4:before:operator-pauses"))
 
 MAX_SHRINK_RUNS = {

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kind.executor import KindExecutor
 
-SPEC = ClusterSpec(members=3, spares=1)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 
 
 def is_settled(lab: KindExecutor) -> bool:

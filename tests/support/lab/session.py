@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab import practice, workspace
 from harness.addons.lab.protocols import LabCluster
@@ -20,7 +21,7 @@ from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.cluster.spec import ClusterSpec
 
 SPEED = 30.0
-SPEC = ClusterSpec(spares=1)
+SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 
 needs_kubectl = pytest.mark.skipif(
     shutil.which("kubectl") is None, reason="kubectl is not installed: apt-get install kubernetes-client"

@@ -15,7 +15,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, Versions
 from harness.cluster.client_history import History
@@ -71,7 +71,7 @@ def choose_state(seed: int) -> dict[str, Any]:
     rng = random.Random(seed)
     members = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
     versions = rng.choice((V1_16_2, EXAMPLE_VERSIONS))
-    names = ClusterSpec(members=members).node_names()[:members]
+    names = ClusterSpec(members=members, versions=V1_13_OVS_3_1).node_names()[:members]
     events = []
     for _ in range(rng.choice((0, 1, 1, 1, 2, 2, 3))):
         kind = rng.choice((*(fault.value for fault in NODE_FAULTS), *OTHER_EVENTS))

@@ -21,6 +21,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import DATABASES, ClusterView, health
@@ -190,7 +191,7 @@ def main() -> None:
     rng, tally, total, swaps = random.Random(seed), Counter[str](), 0, 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Print the progress on SIGTERM too.
     executors.import_backend("ovsdb")
-    lab = executors.create("ovsdb", ClusterSpec(members=3, spares=1, time_scale=SCALE))
+    lab = executors.create("ovsdb", ClusterSpec(members=3, spares=1, time_scale=SCALE, versions=V1_13_OVS_3_1))
     try:
         with tempfile.TemporaryDirectory() as folder, closing(ApiServer(lab)) as server:
             launcher = CommandLauncher(server, Path(folder))

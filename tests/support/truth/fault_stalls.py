@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import cache
 from typing import Any
 
-from ci.pinned import V1_16_2, parse_versions
+from ci.pinned import V1_13_OVS_3_1, V1_16_2, parse_versions
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions, health
 from harness.cluster.nb_leader import node_ips_of
 from harness.cluster.recording import MarkKind
@@ -40,7 +40,7 @@ MARGIN = 30.0
 V1_15_24 = Versions(kubernetes=(1, 36), kube_ovn="v1.15.24", ovs="3.5.4")
 """A release whose leader checker tolerates leadership transfers, so the procedures transfer at other times."""
 
-FIRST, SECOND, THIRD, FOURTH = ClusterSpec(members=4).node_names()
+FIRST, SECOND, THIRD, FOURTH = ClusterSpec(members=4, versions=V1_13_OVS_3_1).node_names()
 
 
 def _build_change(verb: str, node: str, members: int, versions: Versions) -> Case:

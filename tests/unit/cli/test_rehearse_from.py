@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from fake_raft.file import write
 from fake_raft.file_data import Schema
 from harness.addons.pasted import cluster_spec
@@ -68,7 +69,7 @@ def copied(tmp_path_factory: pytest.TempPathFactory) -> dict[tuple[str, Database
     """Return the database files of a cluster that has had elections and writes, by host and database."""
     directory = tmp_path_factory.mktemp("files")
     files = {}
-    with closing(SimulatedExecutor(ClusterSpec(members=3))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
         first = lab.view().nodes[0].name
         assert lab.inject(Fault(FaultKind.CRASH, (first,)))
         client = lab.client()
@@ -180,7 +181,7 @@ def test_rehearse_rejects_node_that_does_not_match_runbook_verb(
 
 
 def test_runbook_target_is_not_checked_for_membership_if_no_server_responds() -> None:
-    spec = ClusterSpec(members=3)
+    spec = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
     page = SelectedRunbook(b"kubectl ko nb kick <ID>\n", "page.sh", spec.node_names()[-1], "")
     assert bind_to_lab(page, replace(spec, down=spec.node_names())).verb == "remove"
 
@@ -365,7 +366,7 @@ def test_lab_starts_with_data_from_given_database_files(copied: dict[tuple[str, 
 
 
 def load_disk(path: Path, database: Database) -> Any:
-    spec = ClusterSpec(files=(database_files.summarize_file(path, "3.1").file,))
+    spec = ClusterSpec(files=(database_files.summarize_file(path, "3.1").file,), versions=V1_13_OVS_3_1)
     host = database_files.summarize_file(path, "3.1").host
     return database_files.build_disks(spec)[host, database]
 
@@ -398,7 +399,7 @@ def test_build_disks_rejects_file_that_changed_after_reading(
     path.write_bytes(content + b"x")
     database_files._load_disk.cache_clear()
     with pytest.raises(BadInput) as caught:
-        database_files.build_disks(ClusterSpec(files=(file,)))
+        database_files.build_disks(ClusterSpec(files=(file,), versions=V1_13_OVS_3_1))
     assert mentions(caught.value.seen, path)
     assert caught.value.todo != database_files.COPY_ADVICE, "the file is reported as changed, not as invalid"
 

@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -179,7 +180,9 @@ def cluster(machine: Machine, pytester: pytest.Pytester, monkeypatch: pytest.Mon
     cluster, create = replace_cluster(monkeypatch), executors.create
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.delenv("PYTEST_ADDOPTS", raising=False)
-    monkeypatch.setattr(executors, "create", lambda backend, spec, **options: create("sim", ClusterSpec(1)))
+    monkeypatch.setattr(
+        executors, "create", lambda backend, spec, **options: create("sim", ClusterSpec(1, versions=V1_13_OVS_3_1))
+    )
     pytester.makeini("[pytest]\naddopts = -p harness.pytest_plugin --ovn-backend kind --ovn-report out\n")
     pytester.makeconftest(
         "def pytest_addoption(parser):\n    parser.addoption('--kind-image')\n    parser.addoption('--kind-bin')"

@@ -7,7 +7,7 @@ from importlib import import_module
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.cluster import Database
 from harness.cluster.file_problem import FileProblem, FileState
@@ -21,7 +21,7 @@ PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, No
 OPTIONAL_METHODS = {name for protocol in PROTOCOLS for name in vars(protocol) if not name.startswith("_")}
 COMMON = {"file_damage", "check_conversion", "previous_log", "control_northd"}
 LOCAL = COMMON | {"rows_aside", "told", "readdress"}
-FIRST, SECOND, _ = ClusterSpec().node_names()[:3]
+FIRST, SECOND, _ = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[:3]
 
 
 class ForwardingExecutor:

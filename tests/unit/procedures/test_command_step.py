@@ -13,7 +13,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import ClusterSpec, create_cluster, scenario
 from harness.addons.lab.server.app import KUBECONFIG_NAME
 from harness.cluster.faults import FaultPlan
@@ -121,7 +121,9 @@ def test_scenario_fails_if_resumed_plan_lacks_pending_commands(cluster):
 def test_command_counts_as_exposure_with_its_timeout(members, seconds):
     function = PythonProcedure.from_argument(f"{MODULE}:remove_with_slow_command")
 
-    exposure = measure_exposure(Case(PlanRequest(str(function), "remove", C, function=function), ClusterSpec(members)))
+    exposure = measure_exposure(
+        Case(PlanRequest(str(function), "remove", C, function=function), ClusterSpec(members, versions=V1_13_OVS_3_1))
+    )
 
     assert sum(step.seconds for step in exposure.steps if step.title == "check") == pytest.approx(seconds, abs=2)
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import ClusterView
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.executors.sim.executor import SimulatedExecutor
@@ -60,7 +61,7 @@ def test_plan_text_explains_missing_durations() -> None:
 
 
 def test_lab_copies_optional_workloads_of_cluster() -> None:
-    spec = with_installation(ClusterSpec(members=3), cluster(DPDK))
+    spec = with_installation(ClusterSpec(members=3, versions=V1_13_OVS_3_1), cluster(DPDK))
     lab = SimulatedExecutor(spec)
     assert {IC, DPDK} & {workload.name for workload in lab.view().workloads} == {DPDK}
 

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec, Versions
 from harness.errors import StepFailed
@@ -64,7 +65,7 @@ def test_reordering_restart_stops_at_member_with_damaged_file(monkeypatch: pytes
 
 def test_damaged_file_on_old_node_does_not_stop_removal(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimulatedExecutor, "file_damage", lambda _self, _db, node: "syntax error" * (node == THIRD))
-    run = single_run.run(Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec()))
+    run = single_run.run(Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec(versions=V1_13_OVS_3_1)))
     assert (run.verdict, run.ends) == (Verdict.DONE, ("done",)), run.reasons
 
 

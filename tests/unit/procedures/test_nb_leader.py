@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
 from harness.addons.gate.stages import READING_SECONDS
 from harness.addons.gate.subject import built_in_subjects
@@ -162,7 +162,7 @@ def test_sb_stalls_until_runner_moves_nb_leader_that_active_northd_does_not_list
 
 
 def test_runner_does_not_move_nb_leadership_to_pod_that_rollout_is_about_to_delete() -> None:
-    with closing(SimulatedExecutor(ClusterSpec(members=2, spares=1), Tape(seed=7))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=2, spares=1, versions=V1_13_OVS_3_1), Tape(seed=7))) as lab:
         wait_until_healthy(lab)
         outcome = swap(lab, guarded.add(lab.view(), lab.view().nodes[-1].name))
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, Fault, FaultKind, create_cluster, plan_from_text
 from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
 from harness.addons.gate.stages import partition_clusters
@@ -219,7 +220,7 @@ def test_plan_rejects_option_that_function_cannot_honor(option: str) -> None:
 
 @pytest.mark.parametrize("function", ["remove", "remove_raises"])
 def test_plan_gets_guarded_preflight_checks(function: str) -> None:
-    with closing(create_cluster("sim", ClusterSpec())) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         lab.inject(Fault(FaultKind.NODE_DOWN, (SECOND,)))
         lab.sleep(60)
         builtin, custom = (
@@ -269,13 +270,13 @@ def test_rehearsal_resumes_saved_plan_with_guarded_procedure() -> None:
 
 
 def test_build_plan_does_not_import_procedure_named_in_request() -> None:
-    with closing(create_cluster("sim", ClusterSpec())) as lab, pytest.raises(ProcedureNotNamed):
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab, pytest.raises(ProcedureNotNamed):
         build_plan(PlanRequest("procs.ours:remove", "remove", OLD), lab.view(), lab.files)
     assert not Path("imported").exists()
 
 
 def test_saved_plan_gets_fresh_preflight_checks() -> None:
-    with closing(create_cluster("sim", ClusterSpec())) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         saved = build_plan(request("remove"), lab.view(), lab.files)
         lab.inject(Fault(FaultKind.NODE_DOWN, (SECOND,)))
         lab.sleep(60)
@@ -283,9 +284,12 @@ def test_saved_plan_gets_fresh_preflight_checks() -> None:
 
 
 def test_saved_plan_is_stale_if_members_changed() -> None:
-    with closing(create_cluster("sim", ClusterSpec(members=4))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(members=4, versions=V1_13_OVS_3_1))) as lab:
         saved = build_plan(request("remove"), lab.view(), lab.files)
-    with closing(create_cluster("sim", ClusterSpec(members=5))) as lab, pytest.raises(PlanStale):
+    with (
+        closing(create_cluster("sim", ClusterSpec(members=5, versions=V1_13_OVS_3_1))) as lab,
+        pytest.raises(PlanStale),
+    ):
         replan(replace(PlanRequest.from_plan(saved), saved=saved), saved, lab.view(), lab.files)
 
 
@@ -325,7 +329,7 @@ def test_rehearsal_result_has_digest_of_python_procedure_not_of_builtin_one() ->
 
 def test_rehearsal_checks_quorum_properties_and_resumes_after_fault() -> None:
     case = Case(request("remove"), hits=(PlannedFault.parse("10:during:operator-dies"),))
-    with closing(create_cluster("sim", ClusterSpec())) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         assert Oracle(case, lab).context.gated
     summary = single_run.run(case)
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("died", "done"))
@@ -403,7 +407,7 @@ def test_example_procedure_adds_backups_and_honors_change_freeze_label(monkeypat
     monkeypatch.chdir(ROOT)
     plan = plan_from_text(json.dumps(plan_json(f"{EXAMPLE}:remove", OLD)))
     assert list(plan.steps[-2:]) == [steps.Backup(database) for database in DATABASES]
-    with closing(create_cluster("sim", ClusterSpec())) as lab:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
         frozen = replace(view.nodes[0], labels={**view.nodes[0].labels, "example.org/change-freeze": "true"})
         plan_request = bind_procedure(PlanRequest(f"{EXAMPLE}:remove", "remove", OLD))

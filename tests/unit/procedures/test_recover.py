@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import DATABASES, Database, DatabaseCopy, Fact, NodeFiles, Versions, health
 from harness.cluster.database_copy import read_log
@@ -102,7 +103,7 @@ def test_recover_is_refused_while_members_are_restarting():
 
 def test_recover_is_refused_until_isolated_leader_steps_down():
     """A plan created now would skip that leader's database."""
-    with closing(executors.create("sim", ClusterSpec(members=3), tape=Tape())) as lab:
+    with closing(executors.create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1), tape=Tape())) as lab:
         for kind in (FaultKind.WIPE, FaultKind.CRASH):
             for node in (B, C):
                 lab.inject(Fault(kind, (node,)))
@@ -158,7 +159,7 @@ def test_recover_from_old_data_backs_up_new_cluster():
 
 @pytest.mark.parametrize(("copy", "serves"), [(C, True), (A, False)])
 def test_recover_keeps_cluster_selected_by_copy(copy, serves):
-    spec = ClusterSpec(members=3, begin=(("node-loss", B), ("wipe", A)))
+    spec = ClusterSpec(members=3, begin=(("node-loss", B), ("wipe", A)), versions=V1_13_OVS_3_1)
     with closing(executors.create("sim", spec)) as lab:
         inject_initial_faults(lab, spec)
         old = lab.rows(Database.NB, C)
@@ -171,7 +172,7 @@ def test_recover_keeps_cluster_selected_by_copy(copy, serves):
 
 def test_recover_keeps_new_cluster_although_two_nodes_belong_to_old_one():
     """The third node has the old data. The second was also wiped, and is trying to join the old nb cluster."""
-    spec = ClusterSpec(members=3, begin=(("wipe", A), ("wipe", B)))
+    spec = ClusterSpec(members=3, begin=(("wipe", A), ("wipe", B)), versions=V1_13_OVS_3_1)
     with closing(executors.create("sim", spec)) as lab:
         inject_initial_faults(lab, spec)
         plan = recover(lab.view(), (), A, lab.files)
@@ -253,7 +254,7 @@ def test_recover_error_suggests_command_for_status_missing_from_input():
 
 def test_file_left_by_earlier_recovery_does_not_decide_between_two_clusters():
     """A lost its disk and leads a new cluster. B has the data and a last-copy file from an earlier recovery."""
-    spec = ClusterSpec(members=3, begin=(("node-loss", C), ("wipe", A)))
+    spec = ClusterSpec(members=3, begin=(("node-loss", C), ("wipe", A)), versions=V1_13_OVS_3_1)
     lab = executors.create("sim", spec, tape=Tape(seed=1))
     inject_initial_faults(lab, spec)
 

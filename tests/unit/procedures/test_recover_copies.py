@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, DatabaseCopy
 from harness.cluster.faults import Fault, FaultKind
@@ -92,7 +93,7 @@ def isolate_leader_with_entries(lab: LabExecutor) -> tuple[str, tuple[str, ...]]
 @pytest.fixture(params=["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
 def lab(request):
     executors.import_backend(request.param)
-    executor = executors.create(request.param, ClusterSpec(members=5))
+    executor = executors.create(request.param, ClusterSpec(members=5, versions=V1_13_OVS_3_1))
     yield executor
     executor.close()
 

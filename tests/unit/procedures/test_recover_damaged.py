@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, DatabaseCopy, NodeFiles, Versions, health
 from harness.cluster.file_problem import FileProblem, FileState
@@ -27,7 +28,7 @@ NB = Database.NB
 
 @pytest.mark.parametrize("release", ["v1.14.25", "v1.16.3"])
 def test_empty_sb_recovery_can_be_rerun_after_first_node_has_started(release: str) -> None:
-    damage = tuple(("sb-damaged", node) for node in ClusterSpec(members=3).node_names())
+    damage = tuple(("sb-damaged", node) for node in ClusterSpec(members=3, versions=V1_13_OVS_3_1).node_names())
     spec = ClusterSpec(members=3, begin=damage, versions=Versions((1, 30), release, "3.5"))
     with closing(executors.create("sim", spec)) as lab:
         rows = lab.rows(NB, spec.node_names()[0])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from contextlib import closing
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.problem_tags import StaleMembers, Unresponsive
@@ -22,8 +23,12 @@ from tests.support.step_lookup import hit
 
 SECOND, OLD_NODE = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 REMOVE = PlanRequest("guarded", "remove", OLD_NODE)
-DISK_LOSS_CASE = hit(Case(REMOVE, ClusterSpec(members=3), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}")
-TWO_OPERATORS_CASE = hit(Case(REMOVE, ClusterSpec(members=5), pace=15.0), "to be deleted last:before:other-operator")
+DISK_LOSS_CASE = hit(
+    Case(REMOVE, ClusterSpec(members=3, versions=V1_13_OVS_3_1), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
+)
+TWO_OPERATORS_CASE = hit(
+    Case(REMOVE, ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0), "to be deleted last:before:other-operator"
+)
 
 
 class _SingleAttempt(RehearsalRun):

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import DATABASES, Database
 from harness.cluster.database_copy import reason_to_keep_files
@@ -22,7 +23,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Oracle, Verdict
 from harness.report.plan_script import required_functions
 
-SPEC = ClusterSpec(members=3)
+SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
@@ -27,7 +27,7 @@ from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.maintenance.truth import Comparison, choose_state, compare, describe_state
 
-A, B, C, D, E = ClusterSpec(members=5).node_names()
+A, B, C, D, E = ClusterSpec(members=5, versions=V1_13_OVS_3_1).node_names()
 
 
 @pytest.fixture
@@ -232,7 +232,9 @@ def test_stop_verdict_is_conditional_if_logged_error_has_unknown_age() -> None:
 
 
 RENAMED = "ovnnb_db.db.aside-7"
-OTHER_CLUSTER = DatabaseCopy(Database.NB, RENAMED, "0" * 36, "aaaa", 2, 900, 900, (("aaaa", ClusterSpec().address(A)),))
+OTHER_CLUSTER = DatabaseCopy(
+    Database.NB, RENAMED, "0" * 36, "aaaa", 2, 900, 900, (("aaaa", ClusterSpec(versions=V1_13_OVS_3_1).address(A)),)
+)
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from types import ModuleType
 import pytest
 
 import harness
+from ci.pinned import V1_13_OVS_3_1
 from tests.support.paths import ROOT
 
 API_TEXT = (ROOT / "docs" / "reference" / "python-api.md").read_text(encoding="utf-8")
@@ -126,7 +127,7 @@ def test_every_name_in_api_reference_exists(module: str) -> None:
 
 def test_every_action_and_fault_kind_in_api_reference_exists() -> None:
     names = [name for row in read_table_rows("Actions for incidents") for name in list_names(row[0])]
-    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1))) as cluster:
+    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
         assert [name for name in names if not hasattr(harness.FaultKind if name.isupper() else cluster, name)] == []
 
 

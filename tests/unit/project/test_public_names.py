@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import harness
+from ci.pinned import V1_13_OVS_3_1
 from tests.support.paths import ROOT, TRANSCRIPTS_DIR
 
 DOCS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -36,7 +37,9 @@ def test_every_public_name_exists_and_is_documented() -> None:
 
 def test_create_cluster_accepts_tape_as_positional_argument() -> None:
     schedule = harness.Tape(seed=5)
-    with closing(harness.create_cluster("sim", harness.ClusterSpec(members=1), schedule)) as cluster:
+    with closing(
+        harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_13_OVS_3_1), schedule)
+    ) as cluster:
         assert cluster.tape is schedule
 
 

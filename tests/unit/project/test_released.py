@@ -19,6 +19,7 @@ from typing import Any
 import click
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import compat
 from harness.cli import cli
 from harness.cluster.spec import ClusterSpec
@@ -313,7 +314,7 @@ def test_saved_plan_applies(tmp_path: Path) -> None:
 def test_mutation_scoring_from_first_manual_still_runs() -> None:
     from harness.search import power, trial
 
-    case = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec())
+    case = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec(versions=V1_13_OVS_3_1))
     assert [len(variant.hits) for variant in power.cases(case, 2)] == [0, 0, 0, 1, 1]
     mutations = power.all_mutations(case)
     harmful = next(name for name in mutations if name.startswith("drop") and "Remove" in name)

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks import reader
 from harness.cluster import DATABASES
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
@@ -21,7 +22,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import Verdict
 
 OLD_NODE = "kube-ovn-control-plane3"
-SPEC = ClusterSpec(members=5, spares=1)
+SPEC = ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1)
 BY_NAME = Case(PlanRequest("documented", "remove", OLD_NODE), SPEC, seed=3)
 
 
@@ -55,7 +56,7 @@ def test_shell_script_commands_run_against_simulated_cluster() -> None:
 
 @pytest.mark.parametrize("members", [3, 5])
 def test_moved_option_starts_cluster_with_leaders_away_from_first_node(members: int) -> None:
-    case = Case(BY_NAME.wanted, ClusterSpec(members=members), moved=True)
+    case = Case(BY_NAME.wanted, ClusterSpec(members=members, versions=V1_13_OVS_3_1), moved=True)
     with closing(open_lab(case)) as lab:
         view = lab.view()
         first = view.labelled()[0].name

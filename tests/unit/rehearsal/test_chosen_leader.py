@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
@@ -16,7 +16,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.runner.runner import Runner
 
-NODES = ClusterSpec(spares=1).node_names()
+NODES = ClusterSpec(spares=1, versions=V1_13_OVS_3_1).node_names()
 
 
 def create_lab(*begin, seed=None):

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
@@ -19,7 +20,7 @@ from tests.support.paths import ROOT
 def test_forked_run_of_python_procedure_may_refuse_after_fault() -> None:
     function = PythonProcedure("examples.procedures.maintenance", "add", str(ROOT))
     request = PlanRequest(str(function), "add", "kube-ovn-control-plane4", function=function)
-    base = Case(request, ClusterSpec(members=3, spares=1))
+    base = Case(request, ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
     faults = ("16:after:auto-kick", "18:before:auto-kick", "19:before:auto-kick")
     cases = [replace(base, hits=(PlannedFault.parse(fault),)) for fault in faults]
     forked: forked_runs.ResultsByCase = {}

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from ci.pinned import V1_13_15, V1_16_2
+from ci.pinned import V1_13_15, V1_13_OVS_3_1, V1_16_2
 from harness.cluster import ClusterView, Versions
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
@@ -27,7 +27,7 @@ from harness.rehearsal.search.single_faults import InjectionPoint, find_injectio
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import fault_step_combinations
 
-LAB = ClusterSpec(members=3, spares=1)
+LAB = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 FIRST, SECOND, THIRD, SPARE = LAB.node_names()
 REQUESTS = {
     "remove": PlanRequest("guarded", "remove", THIRD),
@@ -61,7 +61,7 @@ SLEEPING = Case(
     PlanRequest(
         "control", PlanVerb.LOOK, "", given=Plan("control", PlanVerb.LOOK, None, None, (DeletePodsAndSleep(),))
     ),
-    ClusterSpec(members=5),
+    ClusterSpec(members=5, versions=V1_13_OVS_3_1),
 )
 
 

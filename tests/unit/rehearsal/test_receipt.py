@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.pinned import FAULTS_OF_0_1, FAULTS_OF_0_6
+from ci.pinned import FAULTS_OF_0_1, FAULTS_OF_0_6, V1_13_OVS_3_1
 from harness import executors
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
@@ -117,7 +117,7 @@ def test_ovsdb_replay_command_omits_simulator_options() -> None:
 
 def test_replay_command_of_fault_free_run_has_no_faults_option() -> None:
     """Without the option, the command would run the whole rehearsal instead of this one run."""
-    case = Case(REQUEST, ClusterSpec(spares=1), seed=7, moved=True)
+    case = Case(REQUEST, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), seed=7, moved=True)
     assert replay_command(case, ReplayArguments(f"remove {OLD_NODE}")).endswith(
         f"{OLD_NODE} {RELEASE_OPTIONS} --ovs 3.1 --other-leader --seed 7 --no-faults"
     )
@@ -127,7 +127,7 @@ def test_replay_command_of_fault_free_run_has_no_faults_option() -> None:
 
 
 def test_replay_command_passes_edited_schedule() -> None:
-    case = Case(REQUEST, ClusterSpec(spares=1), edits=(Edit("delay", 3, 1),))
+    case = Case(REQUEST, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), edits=(Edit("delay", 3, 1),))
     assert "--replay-schedule 'tape/1; happy; delay#3=1'" in replay_command(case, ReplayArguments(f"remove {OLD_NODE}"))
 
 

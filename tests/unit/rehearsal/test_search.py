@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Versions
 from harness.cluster.event_tags import Outage
 from harness.cluster.spec import ClusterSpec
@@ -25,8 +26,10 @@ from harness.util.tagged_text import has_tag
 from tests.support.paths import ROOT
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
-REMOVE = Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec(members=3, spares=1), seed=1)
-DOCUMENTED = Case(PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1), seed=1)
+REMOVE = Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=1)
+DOCUMENTED = Case(
+    PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=1
+)
 
 
 def rehearse(case: Case, *hits: str) -> single_run.RunSummary:
@@ -279,6 +282,6 @@ def test_planned_fault_parse_rejects_invalid_text(text: str, complaint: str) -> 
 
 def test_addition_does_not_roll_crashed_member_instead_of_new_node() -> None:
     """The member's pod is also unready, so the rollout could replace it first and the new node would never start."""
-    case = Case(PlanRequest("guarded", "add", SPARE), ClusterSpec(members=3, spares=1), seed=1)
+    case = Case(PlanRequest("guarded", "add", SPARE), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=1)
     summary = rehearse(case, f"1:before:crash@{FIRST}")
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("done",))

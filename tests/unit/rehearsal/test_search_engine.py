@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bench import hunt
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
@@ -18,7 +19,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.tape import ScheduleSource
 
 FIRST, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane3"
-SPEC = ClusterSpec(members=3)
+SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
 REMOVE = Case(PlanRequest("guarded", "remove", THIRD), SPEC, seed=1)
 DOCUMENTED = Case(PlanRequest("documented", "remove", THIRD), SPEC, seed=1)
 
@@ -74,7 +75,9 @@ def test_shrink_removes_everything_irrelevant_to_failure() -> None:
         PlannedFault.parse(text)
         for text in (f"1:before:pause@{THIRD}", f"2:before:wipe@{FIRST}", "4:before:lost-answer")
     )
-    failed = single_run.run(replace(REMOVE, spec=ClusterSpec(members=4, spares=1), hits=hits, seed=11))
+    failed = single_run.run(
+        replace(REMOVE, spec=ClusterSpec(members=4, spares=1, versions=V1_13_OVS_3_1), hits=hits, seed=11)
+    )
     assert failed.reasons[0].startswith("S15")
     result = shrink.shrink(failed)
     assert [str(hit) for hit in result.case.hits] == [f"1:before:wipe@{FIRST}"], "the fault moves to the earliest step"
@@ -107,7 +110,7 @@ def test_minimize_keeps_only_required_items() -> None:
 
 def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
     """The leader is partitioned. A second node is partitioned before the new leader's first entry reaches it."""
-    base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4))
+    base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1))
     hits = (
         PlannedFault.parse(f"2:before:partition@{FIRST}"),
         PlannedFault.parse("2:elected:partition@kube-ovn-control-plane2"),
@@ -123,7 +126,9 @@ def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
 
 def test_run_does_not_count_if_fault_waits_for_election_that_never_happens() -> None:
     hit = PlannedFault.parse(f"1:elected:crash@{FIRST}")
-    summary = single_run.run(Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4), (hit,)))
+    summary = single_run.run(
+        Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1), (hit,))
+    )
     assert summary.verdict is Verdict.VOID
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
@@ -20,7 +21,7 @@ from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.tagged_text import find_tag, keep_tags, tag
 
-SPEC = ClusterSpec(members=3, spares=1)
+SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 SECOND_ADDRESS = SPEC.addresses()[1]
 CASE = idle_cluster_case(SPEC, "wipe", SECOND)

@@ -6,13 +6,14 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 
-FIRST, SECOND, THIRD = ClusterSpec().node_names()
+FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pickle
 from dataclasses import replace
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.lab.practice import is_tidiness_violation
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
@@ -16,7 +17,10 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 from harness.util.tagged_text import keep_tags
 
-CASE = Case(PlanRequest("guarded", "remove", ClusterSpec().node_names()[0]), ClusterSpec())
+CASE = Case(
+    PlanRequest("guarded", "remove", ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]),
+    ClusterSpec(versions=V1_13_OVS_3_1),
+)
 UNSAFE_KICK = Violation("P3", "there is no leader", Database.NB, 41.6)
 FAILED = RunSummary(CASE, Verdict.UNSAFE, (str(UNSAFE_KICK), "sb is down"), (), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
 

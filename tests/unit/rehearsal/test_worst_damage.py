@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.addons.gate.subject import request_for_plan
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
@@ -43,7 +43,7 @@ def test_p1_is_unsafe_only_during_run(at: float | None, verdict: Verdict) -> Non
 
 @pytest.mark.slow
 def test_explanation_leads_with_lasting_outage_if_label_stays() -> None:
-    request = PlanRequest("documented", "remove", ClusterSpec().node_names()[2])
+    request = PlanRequest("documented", "remove", ClusterSpec(versions=V1_13_OVS_3_1).node_names()[2])
     with closing(open_lab(Case(request))) as lab:
         view = lab.view()
     plan = documented.remove(view, request.node)
@@ -57,8 +57,11 @@ def test_explanation_leads_with_lasting_outage_if_label_stays() -> None:
 @pytest.mark.slow
 def test_failure_groups_do_not_depend_on_node_names() -> None:
     summaries = []
-    for names in (ClusterSpec().node_names(), ("db-a.example.org", "db-b.example.org", "db")):
-        spec = ClusterSpec(nodes=tuple(zip(names, ClusterSpec().addresses(), strict=True)))
+    for names in (ClusterSpec(versions=V1_13_OVS_3_1).node_names(), ("db-a.example.org", "db-b.example.org", "db")):
+        spec = ClusterSpec(
+            nodes=tuple(zip(names, ClusterSpec(versions=V1_13_OVS_3_1).addresses(), strict=True)),
+            versions=V1_13_OVS_3_1,
+        )
         for step in (3, 4):
             fault = PlannedFault.parse(f"{step}:before:node-loss@{names[1]}")
             summaries.append(single_run.run(Case(PlanRequest("documented", "remove", names[2]), spec, (fault,))))
@@ -68,7 +71,7 @@ def test_failure_groups_do_not_depend_on_node_names() -> None:
 
 @pytest.mark.slow
 def test_guarded_removal_completes_after_failed_call() -> None:
-    request = PlanRequest("guarded", "remove", ClusterSpec().node_names()[2])
+    request = PlanRequest("guarded", "remove", ClusterSpec(versions=V1_13_OVS_3_1).node_names()[2])
     summary = single_run.run(Case(request, hits=(PlannedFault.parse("5:before:failed-call"),)))
     assert summary.verdict is Verdict.DONE
 

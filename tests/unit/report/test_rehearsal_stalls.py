@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.runs.pod_stops import PodStop, StopReason
@@ -144,7 +145,9 @@ def test_event_log_names_node_for_every_stop_reason(reason: StopReason) -> None:
 
 
 def build_case(*faults: str, members: int = 3) -> Case:
-    return replace(CASE, spec=ClusterSpec(members=members), hits=tuple(map(PlannedFault.parse, faults)))
+    return replace(
+        CASE, spec=ClusterSpec(members=members, versions=V1_13_OVS_3_1), hits=tuple(map(PlannedFault.parse, faults))
+    )
 
 
 @pytest.mark.slow

@@ -5,6 +5,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from fake_raft.messages import AddServerReply, AppendRequest, VoteRequest
 from harness import Fault, FaultKind, create_cluster, scenario
 from harness.cluster import CENTRAL, Database
@@ -261,7 +262,7 @@ def test_explanation_of_checker_exit_includes_own_transfer(earlier_fault):
 
 # -- Scripts and runbooks --
 
-SPEC = ClusterSpec()
+SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 KICKS = "".join(f"kubectl ko {db} kick {raft_address(SPEC.address(C), db.raft_port)}\n" for db in Database)
 REMOVAL = f"""\
 kubectl label node {C} kube-ovn/role-

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.executor import (
@@ -80,7 +81,7 @@ def test_session_rejects_unknown_mutation() -> None:
     def reboot(_lab: Executor, node: str) -> None:
         calls.append(node)
 
-    with closing(create("sim", ClusterSpec(members=3))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
         session = MonitoredExecutor(lab)
         with pytest.raises(TypeError, match=r"'reboot'.*actions\.MUTATING_METHODS"):
             session.perform(ExecutorCall(reboot, OLD_NODE))
@@ -88,7 +89,7 @@ def test_session_rejects_unknown_mutation() -> None:
 
 
 def test_session_monitors_and_records_whole_run() -> None:
-    with closing(create("sim", ClusterSpec(members=3))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
         plan = guarded.remove(lab.view(), OLD_NODE)
         recorder = RunRecorder()
         session = MonitoredExecutor(lab, plan=plan, recorder=recorder)

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from rich.console import Console
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.runs.symptom import with_symptom
@@ -128,7 +129,7 @@ def test_live_display_shows_current_reason() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("database", list(Database))
 def test_run_names_stopped_node_after_election(database: Database) -> None:
-    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1), Tape(seed=11))) as lab:
+    with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1), Tape(seed=11))) as lab:
         plan = guarded.add(lab.view(), lab.spec.node_names()[-1])
         roll = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, RollNextPod)][2]
         lines, samples = [], []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.baselines.cluster_change import ClusterChange, ClusterSettings
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
@@ -31,7 +32,7 @@ def test_translate_replaces_only_releases_that_base_lacks():
 
 def test_stated_size_matches_only_if_base_was_gated_with_it():
     change = ClusterChange(ClusterSettings((FIRST,)), ClusterSettings((FIRST,), members=5), (3, 5))
-    case = build_case(ClusterSpec(5))
+    case = build_case(ClusterSpec(5, versions=V1_13_OVS_3_1))
     assert not change.explain_mismatch(case)
     assert replace(change, old_sizes=(3,)).explain_mismatch(case)
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate._exemptions import PlanExemptions
 from harness.addons.gate._scripts.controls import ScriptExemptions
 from harness.addons.gate._scripts.summary import summarize_script_run
@@ -28,7 +29,7 @@ from tests.support.gate import SINGLE_RUN
 from tests.support.paths import RUNBOOKS_DIR
 
 FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
-THREE_MEMBERS = ClusterSpec(members=3, spares=1)
+THREE_MEMBERS = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 
 
 def build_stuck_run(case: Case, *roles: str, has_quorum: bool = False) -> RunSummary:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import gate_plan
 from harness.addons.gate.subject import subjects_from_file
@@ -42,7 +43,7 @@ def rewrite_commands(monkeypatch: pytest.MonkeyPatch, edit: Callable[[str], str]
 
 
 def export(path: Path) -> str:
-    with closing(create("sim", ClusterSpec(members=3, spares=1))) as lab:
+    with closing(create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
     render = plan_script.render_script if path.suffix == ".sh" else plan_markdown.render_runbook

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate import real_replay
 from harness.addons.gate.cluster_matrix import cluster_variants
 from harness.addons.gate.result import FailureMode
@@ -18,7 +19,7 @@ from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import stop_on_signals
 from tests.support.html_page import recording
 
-CASE = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec())
+CASE = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec(versions=V1_13_OVS_3_1))
 Run = tuple[RunSummary, Recording]
 
 

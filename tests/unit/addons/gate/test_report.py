@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import create_cluster, procedures
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import gate_plan
@@ -98,7 +99,7 @@ def test_failure_not_confirmed_on_real_servers_is_shown_as_undecided(failed: Gat
 @pytest.mark.slow
 def test_report_lists_failed_run_first_and_uses_addresses_from_runbook() -> None:
     nodes = (("db-a", "10.0.0.1"), ("db-b", "10.0.0.2"), ("db-c", "10.0.0.3"))
-    with closing(create_cluster("sim", ClusterSpec(spares=0, nodes=nodes))) as lab:
+    with closing(create_cluster("sim", ClusterSpec(spares=0, nodes=nodes, versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
     plan = procedures.guarded.remove(view, "db-b")
     sections = re.split(r"(?m)^(?=## )", render_runbook(plan, plan.forecast(view), view))

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
 from harness.cluster.spec import ClusterSpec
 
@@ -29,4 +30,7 @@ from harness.cluster.spec import ClusterSpec
 )
 def test_file_tool_behaves_like_coreutils(tmp_path: Path, command: str, expected: str) -> None:
     (tmp_path / "files.sh").write_text(f"cd /tmp; mkdir d; touch d/a d/b\n{command}\n", encoding="utf-8")
-    assert run_script(tmp_path / "files.sh", ClusterSpec(), way=INTERPRETED).output.split() == expected.split()
+    assert (
+        run_script(tmp_path / "files.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED).output.split()
+        == expected.split()
+    )

@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
 from harness.addons.lab.clock import REQUEST_DURATION
 from harness.addons.lab.sandbox.clock import SandboxClock
@@ -22,5 +23,5 @@ def test_sleep_ends_on_time_while_another_job_sends_requests(requests, has_ended
         await asyncio.sleep(0)
         return sleeper.done()
 
-    with closing(create_cluster("sim", ClusterSpec())) as cluster:
+    with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         assert asyncio.run(run_jobs(SandboxClock(cluster))) is has_ended

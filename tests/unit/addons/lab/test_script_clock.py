@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import closing
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab.sandbox.clock import SETTLE_TIME, SandboxClock
 from harness.cluster.spec import ClusterSpec
@@ -35,6 +36,6 @@ def test_simulated_time_pauses_briefly_after_delayed_client_becomes_idle() -> No
         clock_task.cancel()
         return loop.time() - idle_times[0]
 
-    with closing(executors.create("sim", ClusterSpec(members=1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
         clock = SandboxClock(cluster)
         assert asyncio.run(passes()) >= SETTLE_TIME

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
@@ -75,7 +76,7 @@ class CentralShell:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedExecutor]:
-    result = executors.create("sim", ClusterSpec())
+    result = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
     assert isinstance(result, SimulatedExecutor)
     yield result
     result.close()
@@ -203,7 +204,7 @@ def test_bootstrap_command_of_recover_plan_creates_new_cluster(inside: CentralSh
 
 
 def test_standalone_copy_becomes_new_cluster_on_restart() -> None:
-    with closing(executors.create("sim", ClusterSpec(members=1))) as cluster:
+    with closing(executors.create("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         inside = CentralShell(cluster)
         machine = cluster.machines.require_machine(inside.node)
@@ -261,7 +262,7 @@ def test_appctl_times_out_on_paused_server(inside: CentralShell) -> None:
 
 
 def test_backup_of_paused_server_fails_after_requested_timeout() -> None:
-    with closing(executors.create("sim", ClusterSpec())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         inside, started = CentralShell(cluster), cluster.now()
         cluster.machines.find_by_name(inside.node).server(Database.NB).pause()
         result = inside.sh("ovsdb-client --timeout=5 backup unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound")
@@ -269,7 +270,7 @@ def test_backup_of_paused_server_fails_after_requested_timeout() -> None:
 
 
 def test_appctl_fails_if_paused_server_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
-    with closing(executors.create("sim", ClusterSpec())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         inside = CentralShell(cluster)
         server = cluster.machines.find_by_name(inside.node).server(Database.NB)
         server.pause()

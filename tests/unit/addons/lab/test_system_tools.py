@@ -7,6 +7,7 @@ from contextlib import closing
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.lab.clock import ScriptClock
 from harness.addons.lab.nodes.containers import Containers
@@ -16,7 +17,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 
-NODE = ClusterSpec().node_names()[1]
+NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[1]
 
 
 class Lab:
@@ -40,7 +41,7 @@ class Lab:
 
 @pytest.fixture
 def lab() -> Iterator[Lab]:
-    with closing(executors.create("sim", ClusterSpec())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         yield Lab(cluster)
 

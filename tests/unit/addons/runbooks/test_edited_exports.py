@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.formats import exported_plans
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
@@ -32,7 +33,7 @@ BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup"
 @cache
 def export(form: str) -> str:
     """Render the export directly, because ``ovnswap plan`` would also simulate its commands."""
-    with closing(create("sim", ClusterSpec(spares=1))) as lab:
+    with closing(create("sim", ClusterSpec(spares=1, versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
         plan = build_plan(PlanRequest("guarded", "replace", OLD, NEW), view, lab.files)
     return (render_script if form == "sh" else render_runbook)(plan, plan.forecast(view), view)

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.runbooks.reader import infer_clusters
 from harness.cluster.spec import ClusterSpec
@@ -112,4 +113,6 @@ def test_inconsistent_inferred_cluster_is_ignored_if_user_provides_cluster(run):
 
 def test_create_rejects_spec_that_lists_node_twice():
     with pytest.raises(BadInput, match="net-a"):
-        executors.create("sim", ClusterSpec(2, nodes=(("net-a", "192.0.2.1"), ("net-a", "192.0.2.2"))))
+        executors.create(
+            "sim", ClusterSpec(2, nodes=(("net-a", "192.0.2.1"), ("net-a", "192.0.2.2")), versions=V1_13_OVS_3_1)
+        )

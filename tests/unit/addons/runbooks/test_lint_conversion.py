@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.lint import NOTE, lint
 from harness.addons.runbooks.reader import read_runbook
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
@@ -17,7 +18,7 @@ from tests.support.releases import RELEASES
 from tests.support.views import healthy
 
 RULE = "STANDALONE-COPY"
-FIRST = ClusterSpec().node_names()[0]
+FIRST = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[0]
 FILE = "/etc/origin/ovn/ovnnb_db.db"
 STOP, START = (f"kubectl -n kube-system scale deploy/ovn-central --replicas={count}" for count in (0, 3))
 INSTALL = f"ssh {FIRST} mv /tmp/nb {FILE}"

@@ -10,6 +10,7 @@ from functools import cache
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.subject import plan_to_runbook
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.lint import lint
@@ -34,7 +35,9 @@ REQUESTS = {
 
 @cache
 def plan_and_view(verb: str) -> tuple[Plan, ClusterView]:
-    with closing(create("sim", ClusterSpec(members=3 + verb.endswith("four"), spares=1))) as lab:
+    with closing(
+        create("sim", ClusterSpec(members=3 + verb.endswith("four"), spares=1, versions=V1_13_OVS_3_1))
+    ) as lab:
         view = lab.view()
         return build_plan(REQUESTS[verb], view, lab.files), view
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
 from harness.errors import ExitCode
@@ -15,7 +16,7 @@ from tests.support.cli import ovnswap
 from tests.support.messages import mentions
 
 K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
-FIRST, SECOND, THIRD = ClusterSpec().node_names()
+FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 STOP = [f"{K} scale deploy/ovn-central --replicas=0", f"{K} wait pod -l app=ovn-central --for=delete --timeout=90s"]
 START = [f"{K} scale deploy/ovn-central --replicas=3", f"{K} rollout status deploy/ovn-central --timeout=600s"]
 OLD_RELEASE = ("--kube-ovn", EXAMPLE_VERSIONS.kube_ovn)
@@ -50,7 +51,7 @@ def list_findings(report: dict[str, Any], level: str = "error") -> list[tuple[st
 
 
 def run(folder: Path, lines: list[str]) -> ScriptRun:
-    return run_script(write(folder, lines), ClusterSpec(), way=INTERPRETED)
+    return run_script(write(folder, lines), ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED)
 
 
 @pytest.mark.parametrize("copy", ["mv -f {} {}", "cp {} {}", "install -o root -m 0600 {} {}"])

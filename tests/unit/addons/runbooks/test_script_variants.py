@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
 from harness.addons.runbooks.unreached import find_changing_commands
 from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
@@ -15,7 +16,7 @@ from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB
 
 K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
-FIRST, SECOND, THIRD = ClusterSpec().node_names()
+FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 OLD_RELEASE = ("--kube-ovn", EXAMPLE_VERSIONS.kube_ovn)
 needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.gate import script_campaign
 from harness.addons.lab.kube.requests import RecordedRequest
@@ -116,7 +117,7 @@ def test_killed_run_is_reported_without_affecting_other_runs() -> None:
 @pytest.mark.parametrize("name", script_campaign.FAULTS)
 def test_cluster_survives_each_fault_if_no_script_changes_it(name: str) -> None:
     """Otherwise a script would be blamed for damage that the fault alone causes."""
-    cluster = executors.create("sim", ClusterSpec())
+    cluster = executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))
     prepare(cluster)
     clock = SandboxClock(cluster)
     practice = PracticeSession(cluster, clock)
@@ -135,21 +136,21 @@ def test_default_runs_skip_changes_only_in_long_script(
     monkeypatch: pytest.MonkeyPatch, fault_count: int, changes: int
 ) -> None:
     monkeypatch.setattr(script_campaign, "FAULTS", script_campaign.FAULTS[:fault_count])
-    faults = script_campaign.enumerate_script_faults(ClusterSpec(), changes, seed=fault_count)
+    faults = script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), changes, seed=fault_count)
     covered = {fault.step for fault in faults[: script_campaign.DEFAULT_FAULT_RUNS]}
     assert covered >= {0, 1}
     assert len(covered - {0}) == min(changes, 10)
 
 
 def test_default_runs_cover_every_change_and_many_fault_types() -> None:
-    faults = script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=None)
+    faults = script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=None)
     assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(script_campaign.FAULTS) * 3 + (1 + 6 * 2)
     first = faults[: script_campaign.DEFAULT_FAULT_RUNS]
     assert {fault.step for fault in first} == set(range(7))
     assert len({fault.trouble for fault in first}) > 8
-    assert script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=1) not in (
+    assert script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=1) not in (
         faults,
-        script_campaign.enumerate_script_faults(ClusterSpec(), 6, seed=2),
+        script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=2),
     )
 
 

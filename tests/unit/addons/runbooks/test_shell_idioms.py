@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
 from harness.addons.runbooks.formats.source_file import SourceCommand
 from harness.addons.runbooks.reader import trace_parts
@@ -31,7 +32,7 @@ def test_tracer_continues_after_loop_that_it_cannot_evaluate(loop: str) -> None:
 def test_jq_reads_field_named_env(tmp_path: Path) -> None:
     query = '.spec.template.spec.containers[0].env[] | select(.name == "NODE_IPS") | .value'
     (path := tmp_path / "a.sh").write_text(f"kubectl -n kube-system get deploy ovn-central -o json | jq -r '{query}'\n")
-    spec = ClusterSpec()
+    spec = ClusterSpec(versions=V1_13_OVS_3_1)
     assert run_script(path, spec, way=INTERPRETED).output.strip() == ",".join(spec.addresses()[: spec.members])
 
 
@@ -39,4 +40,4 @@ def test_jq_reads_field_named_env(tmp_path: Path) -> None:
 def test_jq_rejects_access_to_environment(tmp_path: Path, query: str) -> None:
     (path := tmp_path / "a.sh").write_text(f"echo '{{}}' | jq '{query}'\n")
     with pytest.raises(BadInput):
-        run_script(path, ClusterSpec(), way=INTERPRETED)
+        run_script(path, ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED)

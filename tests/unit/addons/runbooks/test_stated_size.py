@@ -2,6 +2,7 @@
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -15,7 +16,9 @@ LISTED = "kubectl set env deploy/ovn-central NODE_IPS=10.7.0.1,10.7.0.2,10.7.0.3
 
 def infer(directory, members, *lines, arguments=()):
     (path := directory / "change.sh").write_text("\n".join(["#!/bin/bash", *lines, ""]))
-    return infer_program_cluster(path, ClusterSpec(members=members, spares=1), arguments, is_size_stated=True)
+    return infer_program_cluster(
+        path, ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1), arguments, is_size_stated=True
+    )
 
 
 @pytest.mark.parametrize("members", [2, 3, 4, 5, 7])
@@ -45,12 +48,14 @@ def test_all_named_nodes_are_members_if_stated_size_has_room(tmp_path):
 
 
 def test_default_lab_is_kept_if_it_has_named_node(tmp_path):
-    assert infer(tmp_path, 5, REMOVE.format("kube-ovn-control-plane4")) == ClusterSpec(members=5, spares=1)
+    assert infer(tmp_path, 5, REMOVE.format("kube-ovn-control-plane4")) == ClusterSpec(
+        members=5, spares=1, versions=V1_13_OVS_3_1
+    )
 
 
 @pytest.mark.parametrize("members", [3, 5])
 def test_old_node_is_member_even_if_default_lab_has_its_name_as_spare(tmp_path, members):
-    node = ClusterSpec(members=members + 1).node_names()[-1]
+    node = ClusterSpec(members=members + 1, versions=V1_13_OVS_3_1).node_names()[-1]
     spec = infer(tmp_path, members, REMOVE.format(node))
     assert node in spec.node_names()[:members]
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.addons.cmdline.other_workloads import find_other_workloads
 from harness.addons.lab.workloads import targets_absent_application, watch_image_changes
@@ -55,7 +56,7 @@ def test_unreached_version_change_counts_as_destructive() -> None:
 
 
 def test_image_watch_reports_recreated_workload_and_patched_pod() -> None:
-    with closing(executors.create("sim", ClusterSpec())) as cluster:
+    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         store, reports = cluster.kube.store, list[str]()
         watch_image_changes(cluster.kube, reports.append)
@@ -99,7 +100,7 @@ def test_other_workloads_are_recognized_only_if_certain(command: str, is_other: 
 
 
 def test_lab_does_not_ignore_node_name_used_as_pod_name() -> None:
-    spec = ClusterSpec(members=1, spares=0, nodes=(("master-1", "10.0.0.1"),))
+    spec = ClusterSpec(members=1, spares=0, nodes=(("master-1", "10.0.0.1"),), versions=V1_13_OVS_3_1)
     with closing(executors.create("sim", spec)) as cluster:
         assert isinstance(cluster, SimulatedExecutor)
         assert targets_absent_application(cluster.kube, ["delete", "pod", "redis-1"])
@@ -129,5 +130,5 @@ def test_lab_waits_until_server_has_left(tmp_path: Path, leaves: bool) -> None:
     commands = build_leave_commands("$pod", leaves=leaves)
     pod = f"pod=$({K} get pod -l app=ovn-central -o name | tail -n 1)"
     (tmp_path / "a.sh").write_text("\n".join(["#!/bin/bash", "set -e", pod, *commands]))
-    run = run_script(tmp_path / "a.sh", ClusterSpec())
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1))
     assert (run.code == 0, len(run.changes), run.refused) == (leaves, 2 * leaves, ())
