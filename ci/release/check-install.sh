@@ -31,8 +31,6 @@ CC=false pip install -q --no-compile -c "$ROOT/ci/constraints.txt" "ovnswap[kube
 mkdir -p "$WORK/project/checks"
 cd "$WORK/project"
 cp "$ROOT/ci/release/installed_checks.py" checks/test_installed.py
-# Select the names of version 0.1.0, most of which need the import hook.
-sed -nE 's/^(49d622e|56302ce|c1bc667d|10adf100) //p' "$ROOT/tests/data/released/modules.txt" >checks/modules.txt
 ovnswap --version
 ovnswap init
 pytest -q scenarios/

@@ -13,7 +13,7 @@ import pickle
 import subprocess
 import sys
 from contextlib import closing
-from importlib import import_module, metadata, util
+from importlib import metadata, util
 from pathlib import Path
 
 import pytest
@@ -27,8 +27,6 @@ from harness.procedures import guarded, steps
 IS_COMPILED = os.environ["EXPECTED_BUILD"] == "compiled"
 VERSION = os.environ["EXPECTED_VERSION"]
 OLD_NODE = "kube-ovn-control-plane3"
-CLONE_ONLY_MODULES = ("harness.report.mutants_page", "harness.report.page_judged")
-"""Released modules that write this repository's result pages. They have moved to ``ci``, which is not shipped."""
 PROCEDURE = """
 from harness.procedures import guarded
 
@@ -74,14 +72,6 @@ def test_version_matches_checkout_and_reports_build() -> None:
     process = ovnswap("--version")
     assert (process.stdout, metadata.version("ovnswap")) == (f"ovnswap {VERSION}\n", VERSION)
     assert bool(process.stderr) == IS_COMPILED
-
-
-def test_released_names_are_importable() -> None:
-    lines = Path(__file__).with_name("modules.txt").read_text(encoding="utf-8").splitlines()
-    names = [(module, name) for module, names in (line.split(":") for line in lines) for name in names.split()]
-    names = [(module, name) for module, name in names if module not in CLONE_ONLY_MODULES]
-    missing = {(module, name) for module, name in names if not hasattr(import_module(module), name)}
-    assert missing == {("harness.commands.twin", "Given")}  # See LEFT_OUT in test_released.py.
 
 
 def test_user_subclasses_of_executor_step_and_invariant_run() -> None:

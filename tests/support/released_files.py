@@ -11,15 +11,13 @@ from pathlib import Path
 from tests.support.paths import RELEASE_RECORDS_DIR, ROOT
 
 
-def read_additions(table: str, commits: tuple[str, ...]) -> dict[str, list[str]]:
-    """Return the names that the releases ``commits`` added to the file ``table``, by module or command."""
-    additions: dict[str, list[str]] = {}
-    for line in (RELEASE_RECORDS_DIR / table).read_text(encoding="utf-8").splitlines():
+def read_options() -> dict[str, list[str]]:
+    """Return the options that versions 0.1.0 to 0.8.0 had, by command."""
+    options: dict[str, list[str]] = {}
+    for line in (RELEASE_RECORDS_DIR / "options.txt").read_text(encoding="utf-8").splitlines():
         head, _, names = line.partition(":")
-        commit, _, owner = head.partition(" ")
-        if commit in commits:
-            additions.setdefault(owner, []).extend(names.split())
-    return additions
+        options.setdefault(head.partition(" ")[2], []).extend(names.split())
+    return options
 
 
 def read_archive(path: Path) -> dict[str, bytes]:
@@ -51,8 +49,3 @@ def _unpack_archives() -> Path:
 
 RELEASED_DIR = _unpack_archives()
 """The unpacked files. Tests need them during collection, so this cannot be a fixture. Do not change them."""
-
-
-def read_scenarios(commit: str) -> dict[str, bytes]:
-    """Return the release's scenarios and their supporting files, by path."""
-    return read_archive(RELEASED_DIR / commit / "scenarios.tar.gz")
