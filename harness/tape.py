@@ -14,11 +14,12 @@ import random
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from harness.errors import BadInput
+from harness.migrations.schedules import upgrade_schedule
 
-VERSION = 1
+VERSION = 2
 """The version of the schedule format.
 
 Increment it when the names, order or meaning of choices change, because saved schedules then replay differently.
@@ -33,6 +34,7 @@ PRIORITY_JITTER = 0.25
 
 _NUMBER_PATTERN = r"\d{1,4000}"  # Python limits the number of digits that int() accepts.
 _HEADER_PATTERN = re.compile(rf"tape/({_NUMBER_PATTERN})")
+_RELEASES_PATTERN = re.compile(r"releases ([0-9]{1,2}\.[0-9]{1,3}),([^,]*),([^,]*)")
 _SOURCE_PATTERN = re.compile(
     rf"happy|random (?P<seed>{_NUMBER_PATTERN})|pct(?P<depth>[1-9]\d?) (?P<of>{_NUMBER_PATTERN})"
 )
@@ -81,21 +83,27 @@ class ScheduleSource:
     depth: int = 0
     edits: tuple[Edit, ...] = ()
     turns: tuple[Turn, ...] = ()
+    releases: tuple[str, ...] = field(default=(), compare=False)
+    """The Kubernetes, Kube-OVN and OVS releases of the run, if known. Other releases make other choices."""
 
     def __str__(self) -> str:
         """Return the one-line form that :func:`parse` accepts."""
         sampled = f"pct{self.depth} {self.seed}" if self.depth else f"random {self.seed}"
         base = "happy" if self.seed is None else sampled
-        return "; ".join([f"tape/{VERSION}", base, *map(str, self.turns), *map(str, self.edits)])
+        releases = [f"releases {','.join(self.releases)}"] if self.releases else []
+        return "; ".join([f"tape/{VERSION}", *releases, base, *map(str, self.turns), *map(str, self.edits)])
 
 
-def parse(text: str) -> ScheduleSource:
-    """Parse ``tape/1; happy|random SEED|pctDEPTH SEED; turn AT SEED; NAME#NTH=VALUE; ...``.
+def parse(text: str, *, plan_releases: Sequence[str] = ()) -> ScheduleSource:
+    """Parse ``tape/2; releases K8S,KUBE_OVN,OVS; happy|random SEED|pctDEPTH SEED; turn AT SEED; NAME#NTH=VALUE; ...``.
 
-    The text may contain any number of turns and edits, on one or more lines. Raise :class:`BadInput` if it is invalid
-    or has another version.
+    The releases are optional. The text may contain any number of turns and edits, on one or more lines.
+    ``plan_releases`` are the releases of the saved plan that the schedule belongs to, which a migration may need.
+
+    Raise :class:`BadInput` if the text is invalid or has an unknown version.
     """
-    head, *parts = [part.strip() for part in re.split(r"[;\n]", text) if part.strip()] or [""]
+    stored = [part.strip() for part in re.split(r"[;\n]", text) if part.strip()]
+    head, *parts = upgrade_schedule(stored, plan_releases) or [""]
     version = _HEADER_PATTERN.fullmatch(head)
     if version is None:
         raise BadInput(
@@ -107,6 +115,7 @@ def parse(text: str) -> ScheduleSource:
             why="the names or order of the choices changed, so it would not reproduce the run",
             todo="replay it with the ovnswap release that recorded it, or rehearse again with this release",
         )
+    releases = _parse_releases(parts.pop(0)) if parts and parts[0].startswith("releases") else ()
     source = _SOURCE_PATTERN.fullmatch(parts[0]) if parts else None
     if source is None:
         problem = f"invalid schedule source {''.join(parts[:1])[:40]!r}"
@@ -120,7 +129,14 @@ def parse(text: str) -> ScheduleSource:
         else:
             raise BadInput(f"invalid schedule choice {part[:40]!r}", todo="use NAME#NTH=VALUE, where NTH starts at 1")
     seed = source["seed"] or source["of"]
-    return ScheduleSource(int(seed) if seed else None, int(source["depth"] or 0), tuple(edits), tuple(turns))
+    return ScheduleSource(int(seed) if seed else None, int(source["depth"] or 0), tuple(edits), tuple(turns), releases)
+
+
+def _parse_releases(part: str) -> tuple[str, ...]:
+    match = _RELEASES_PATTERN.fullmatch(part)
+    if match is None:
+        raise BadInput(f"invalid schedule releases {part[:40]!r}", todo="use releases KUBERNETES,KUBE_OVN,OVS")
+    return match.groups()
 
 
 class Tape:

@@ -109,7 +109,7 @@ UNKNOWN_FAULT = json.dumps(
     ("text", "complaint"),
     [
         ("{", "Expecting property name"),
-        ('{"format": 2}', "version 2"),
+        ('{"format": 3}', "version 3"),
         ('{"format": 1, "titel": ""}', "'titel'"),
         ('{"format": 1, "title": "", "sources": ["x"], "foundBy": "", "replays": []}', "'replays' and 'why'"),
         (UNKNOWN_FAULT, "fault 'flood'"),

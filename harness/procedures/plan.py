@@ -15,6 +15,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
+from harness.migrations.plans import upgrade_plan
 from harness.procedures.custom.roll_arguments import complete_roll_steps
 from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
 from harness.procedures.planning.fingerprint import ClusterFingerprint
@@ -137,7 +138,7 @@ class Plan:
     exported_steps: tuple[Step, ...] | None = ()
     """For a plan read from a runbook, the steps that it had when it was exported, or None if they are not recorded."""
     lab: Versions | None = None
-    """The component versions of the lab that the plan was created for, if it was not created for a real cluster."""
+    """The releases of the cluster or lab that the plan was created for, or None if they are unknown."""
 
     def __post_init__(self) -> None:
         _check_target("old", self.old, "find_old_node")
@@ -262,7 +263,7 @@ class Plan:
             "checks": [check.as_dict() for check in self.checks],
             "steps": [step.as_dict() for step in self.steps],
             **({"cluster": self.bound.as_dict()} if self.bound is not None else {}),
-            **({"lab": _serialize_versions(self.lab)} if self.lab is not None else {}),
+            "lab": _serialize_versions(self.lab) if self.lab is not None else None,
         }
 
 
@@ -409,7 +410,7 @@ def load(text: str, source: str = "the input") -> Plan:
         todo = "create a plan with `ovnswap plan ... -f plan.json`; to test a runbook, use `ovnswap rehearse`"
         raise BadInput(f"{source} is not a plan: expected a JSON object", todo=todo)
     try:
-        data = json.loads(text)
+        data = upgrade_plan(json.loads(text))
         if data["apiVersion"] != API_VERSION or data["kind"] != "Plan":
             raise ValueError(f"expected apiVersion {API_VERSION} and kind Plan")
         _validate_fields(data)
@@ -423,7 +424,7 @@ def load(text: str, source: str = "the input") -> Plan:
             notes=restore_timings(data["notes"], data.get(TIMINGS_KEY, {})),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
             bound=ClusterFingerprint.from_dict(data["cluster"]) if data.get("cluster") else None,
-            lab=_parse_versions(data["lab"]) if data.get("lab") else None,
+            lab=parse_versions(data["lab"]) if data["lab"] else None,
         )
         saved_digest = data["digest"]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -450,8 +451,8 @@ def _serialize_versions(lab: Versions) -> dict[str, str]:
     return {"kubernetes": ".".join(map(str, lab.kubernetes)), "kubeOvn": lab.kube_ovn, "ovs": lab.ovs}
 
 
-def _parse_versions(data: Mapping[str, str]) -> Versions:
-    """Parse the output of :func:`_serialize_versions`."""
+def parse_versions(data: Mapping[str, str]) -> Versions:
+    """Parse the stored form of the releases. Raise ValueError or KeyError if it is invalid."""
     _validate_value("lab", data, _serialize_versions(Versions()))
     if not (release := re.fullmatch(r"([0-9]{1,2})\.([0-9]{1,3})", data["kubernetes"])):
         raise ValueError(f"invalid Kubernetes version {data['kubernetes']!r}")

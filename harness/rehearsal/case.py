@@ -119,7 +119,8 @@ class Case:
 
     @property
     def source(self) -> ScheduleSource:
-        return ScheduleSource(self.seed, self.depth, self.edits, self.turns)
+        releases = tuple(self.spec.versions.options().values())
+        return ScheduleSource(self.seed, self.depth, self.edits, self.turns, releases)
 
     def tape(self) -> Tape:
         """Create the source of this case's random choices, such as delays and event order, for one run."""

@@ -20,17 +20,17 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.procedures.plan import Plan, Target
+from harness.migrations.corpus import upgrade_corpus_entry
+from harness.procedures.plan import Plan, Target, parse_versions
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
 from harness.util.bounded_read import MIB, read_bounded
 
-FORMAT_VERSION = 1
+FORMAT_VERSION = 2
 """The file format version. Increment it when the meaning of a field changes."""
 PROCEDURES = ("documented", "guarded")
 OUTCOMES = ("done", "refused", "void", "stuck", "unsafe")
@@ -49,12 +49,6 @@ _FIELDS_BY_KIND = {
     "runbook": {"kind", "on", "text", "node", "cluster", "lint", "ends", "says"},
 }
 REPLAY_KINDS = tuple(_FIELDS_BY_KIND)
-
-_REWORDED_PHRASES = {
-    "no majority": "(?:lost|no) quorum",
-    "does not answer": "does not respond|is not responding",
-}
-"""Phrases that corpus files from earlier releases expect in failure messages, each with today's wording as a regex."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +106,7 @@ def load(directory: Path) -> tuple[CorpusEntry, ...]:
 def read(path: Path) -> CorpusEntry:
     """Load one entry. Raises :class:`BadInput` if the file is invalid."""
     try:
-        data = json.loads(read_bounded(path, 16 * MIB, "a corpus entry").decode())
+        data = upgrade_corpus_entry(json.loads(read_bounded(path, 16 * MIB, "a corpus entry").decode()))
         _check_fields(data, _ENTRY_FIELDS, "an entry")
         if data["format"] != FORMAT_VERSION:
             raise ValueError(f"unsupported format version {data['format']!r}, expected {FORMAT_VERSION}")
@@ -155,7 +149,7 @@ def _parse_procedure_replay(data: Mapping[str, Any], procedure: str) -> Procedur
     if not outcomes or not set(outcomes) <= set(OUTCOMES):
         raise ValueError(f"invalid 'ends' {outcomes}, expected one or more of {', '.join(OUTCOMES)}")
     request = PlanRequest(procedure, data["verb"], data["node"], data.get("with", ""), values.get("acceptStall", False))
-    cluster = parse_cluster_spec(data.get("cluster", {}))
+    cluster = parse_cluster_spec(data["cluster"])
     # The entry lists the exact steps that an operator ran, so use them instead of building a plan.
     if "steps" in values:
         targets = {node: Target(node, cluster.address(node)) for node in (request.node, request.spare) if node}
@@ -172,29 +166,20 @@ def _parse_procedure_replay(data: Mapping[str, Any], procedure: str) -> Procedur
         pace=values.get("pace", 0.0),
         moved=values.get("moved", False),
     )
-    return ProcedureReplay(procedure, case, outcomes, _accept_current_wording(overrides.get("says", "")))
-
-
-def _accept_current_wording(pattern: str) -> str:
-    """Extend a regular expression for failure reasons from an earlier release, so that it matches today's wording."""
-    for old, current in _REWORDED_PHRASES.items():
-        pattern = pattern.replace(old, f"(?:{old}|{current})")
-    return pattern
+    return ProcedureReplay(procedure, case, outcomes, overrides.get("says", ""))
 
 
 def parse_cluster_spec(data: Mapping[str, Any]) -> ClusterSpec:
-    """Build the cluster specification of an entry. Raises ValueError for an unknown field."""
+    """Build the cluster specification of an entry. Raises ValueError for an unknown field.
+
+    The releases have no defaults, because a seed and an injection point reproduce a failure only on the same releases.
+    """
     _check_fields(data, _CLUSTER_FIELDS, "a cluster")
-    major, minor = map(int, data.get("kubernetes", ".".join(map(str, EXAMPLE_VERSIONS.kubernetes))).split("."))
     defaults = ClusterSpec()
     return ClusterSpec(
         members=data.get("members", defaults.members),
         spares=data.get("spares", defaults.spares),
-        versions=Versions(
-            kubernetes=(major, minor),
-            kube_ovn=data.get("kubeOvn", EXAMPLE_VERSIONS.kube_ovn),
-            ovs=data.get("ovs", EXAMPLE_VERSIONS.ovs),
-        ),
+        versions=parse_versions({name: data[name] for name in ("kubernetes", "kubeOvn", "ovs")}),
         placement=data.get("placement", defaults.placement),
         extra_workloads=data.get("extraWorkloads", defaults.extra_workloads),
         time_scale=data.get("timeScale", defaults.time_scale),

@@ -21,8 +21,9 @@ def plan_marker(plan: Plan) -> str:
 
 
 def _identify_plan(plan: Plan) -> dict[str, object]:
-    """Return the fields that identify the plan, without its steps."""
-    return {key: value for key, value in plan.as_dict().items() if key in ("procedure", "verb", "old", "new", "order")}
+    """Return the fields that identify the plan and its releases, without its steps."""
+    data = plan.as_dict()
+    return {key: data[key] for key in ("procedure", "verb", "old", "new", "order", "lab")}
 
 
 def step_marker(step: Step, commands: tuple[str, ...]) -> str:

@@ -212,7 +212,7 @@ def test_ctrl_c_saves_partial_receipt(tmp_path: Path) -> None:
         (("--backend", "kind"), ("kind", "--runs")),
         (("--pods", "x"), ("needs a cluster or a lab",)),
         (("--replay-schedule", "tape/0; happy"), ("version 0",)),
-        (("--replay-schedule", "tape"), ("'tape'", "tape/1")),
+        (("--replay-schedule", "tape"), ("'tape'", "tape/2")),
         (("--node-ips", "172.18.0.3"), ("--node-ips", "--from")),
         (("--schedules", "0"), ("--schedules", "0 is not in the range")),
         (("--schedules", "2", "--backend", "ovsdb", "--runs", "1"), ("--schedules",)),

@@ -128,7 +128,8 @@ def test_replay_command_of_fault_free_run_has_no_faults_option() -> None:
 
 def test_replay_command_passes_edited_schedule() -> None:
     case = Case(REQUEST, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), edits=(Edit("delay", 3, 1),))
-    assert "--replay-schedule 'tape/1; happy; delay#3=1'" in replay_command(case, ReplayArguments(f"remove {OLD_NODE}"))
+    command = replay_command(case, ReplayArguments(f"remove {OLD_NODE}"))
+    assert "--replay-schedule 'tape/2; releases 1.20,v1.13.15,3.1; happy; delay#3=1'" in command
 
 
 def receipt_json(**changes: object) -> str:

@@ -22,9 +22,10 @@ from harness.addons.runbooks.formats.edited_commands import (
     translate,
     translate_script_step,
 )
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Versions
 from harness.cluster.rollout_order import DELETION_COST
-from harness.procedures.plan import Plan, Target, migrate_steps
+from harness.migrations.plans import upgrade_export
+from harness.procedures.plan import Plan, Target, migrate_steps, parse_versions
 from harness.procedures.steps import Step, from_dict
 from harness.report.exports.cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
@@ -85,6 +86,20 @@ def relies_on_deletion_cost(data: bytes) -> bool | None:
     if PLAN_MARKER_PATTERN.search(text) is None or "kubectl version" in text:
         return None
     return DELETION_COST in text
+
+
+def read_export_releases(data: bytes) -> Versions | None:
+    """Return the releases that an export was created for. Return None if they are unknown, or for any other file."""
+    if not is_export(data):
+        return None
+    text = data.decode(errors="replace")
+    marker = PLAN_MARKER_PATTERN.search(text)
+    embedded = marker[1] if marker else "".join(_PLAN_DATA_LINE_PATTERN.findall(text.replace("\r", "")))
+    try:
+        plan = upgrade_export(json.loads(embedded or "{}"), sets_deletion_cost=bool(relies_on_deletion_cost(data)))
+        return parse_versions(plan["lab"]) if plan["lab"] else None
+    except (ValueError, KeyError, TypeError):
+        return None  # read_export reports the damaged plan.
 
 
 ParsedExport = tuple[Plan, list[tuple[int, str]], list[UnrecognizedLine]]

@@ -1,0 +1,18 @@
+"""Upgrade the text of a schedule (tape)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.migrations.releases import UNRECORDED_RELEASES
+
+
+def upgrade_schedule(parts: Sequence[str], plan_releases: Sequence[str]) -> list[str]:
+    """Return the semicolon-separated ``parts`` of a schedule in the current format.
+
+    Version 1 records no releases. It ran on the releases of its saved plan, if there was one.
+    """
+    if not parts or parts[0] != "tape/1":
+        return list(parts)
+    releases = plan_releases or tuple(UNRECORDED_RELEASES.values())
+    return ["tape/2", f"releases {','.join(releases)}", *parts[1:]]
