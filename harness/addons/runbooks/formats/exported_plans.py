@@ -90,11 +90,12 @@ def relies_on_deletion_cost(data: bytes) -> bool | None:
 
 def read_export_releases(data: bytes) -> Versions | None:
     """Return the releases that an export was created for. Return None if they are unknown, or for any other file."""
+    data = data.replace(b"\r\n", b"\n")
     if not is_export(data):
         return None
     text = data.decode(errors="replace")
     marker = PLAN_MARKER_PATTERN.search(text)
-    embedded = marker[1] if marker else "".join(_PLAN_DATA_LINE_PATTERN.findall(text.replace("\r", "")))
+    embedded = marker[1] if marker else "".join(_PLAN_DATA_LINE_PATTERN.findall(text))
     try:
         plan = upgrade_export(json.loads(embedded or "{}"), sets_deletion_cost=bool(relies_on_deletion_cost(data)))
         return parse_versions(plan["lab"]) if plan["lab"] else None
