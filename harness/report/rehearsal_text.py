@@ -133,7 +133,8 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--new-node", new_node]
     for fault, node in spec.begin:
         line += ["--initial-fault", f"{fault}@{node}"]
-    # The default releases depend on the other options, so always name every release.
+    # The defaults change between projects and between versions of ovnswap, so the command must not rely on them.
+    line += [] if replay_arguments.cluster_files else ["--no-config"]
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
         line += [option, release]
     line += ["--pace", f"{case.pace:g}"] if case.pace else []

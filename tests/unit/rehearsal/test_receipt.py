@@ -12,7 +12,7 @@ import pytest
 from ci.pinned import FAULTS_OF_0_1, FAULTS_OF_0_6, V1_13_OVS_3_1
 from harness import executors
 from harness.cluster.faults import FaultKind
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
@@ -102,7 +102,7 @@ def test_failure_report_includes_replay_command_for_ovsdb() -> None:
 
 
 def test_ovsdb_replay_command_omits_simulator_options() -> None:
-    versions = replace(EXAMPLE_VERSIONS, ovs="3.5")
+    versions = replace(TODAY, ovs="3.5")
     request = replace(REQUEST, accept_stall=True)
     case = Case(request, ClusterSpec(members=5, spares=1, versions=versions), seed=7)
     line = replay_command(case, ReplayArguments(f"remove {OLD_NODE}"), "ovsdb")
