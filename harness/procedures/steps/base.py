@@ -217,7 +217,7 @@ class Step:
         values = {
             parameter.name: _to_json_value(value)
             for parameter, value in parameters
-            if not parameter.metadata or value != parameter.default
+            if not parameter.metadata or value != parameter.metadata["omitted"]
         }
         return {"step": type(self).__name__, **values}
 
@@ -270,13 +270,12 @@ def require_node_arguments(step: Step, view: ClusterView) -> None:
         raise StepFailed(seen, why="the step would check one host and change another", todo="use the node's address")
 
 
-def optional_field(default: Any) -> Any:
-    """Declare a field that was added after plans were first saved.
+def optional_field(default: Any, *, omitted: Any = None) -> Any:
+    """Declare a field that the saved data omits while it has the value ``omitted``, or else its ``default``.
 
-    The field is omitted from the saved data while it has its ``default``, so old plans still load and keep their
-    digests.
+    The data must not depend on later defaults, so pass the previous default as ``omitted`` when you change one.
     """
-    return field(default=default, metadata={"later": True})
+    return field(default=default, metadata={"omitted": default if omitted is None else omitted})
 
 
 def identify_step(step: Step) -> dict[str, Any]:
@@ -307,6 +306,7 @@ def from_dict(data: Mapping[str, Any]) -> Step:
     arguments = {key: value for key, value in data.items() if key != "step"}
     if not required <= set(arguments) <= known:
         raise ValueError(f"step {name} has the fields {sorted(arguments)}, but expects {sorted(known)}")
+    arguments = {field.name: field.metadata["omitted"] for field in fields(cls) if field.metadata} | arguments
     if "database" in arguments:
         arguments["database"] = Database(arguments["database"])
     return cls(**{key: tuple(value) if isinstance(value, list) else value for key, value in arguments.items()})
