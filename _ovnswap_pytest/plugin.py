@@ -94,7 +94,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         nargs="?",
         const=ALL_SELECTED_BACKENDS,
         metavar="NAME",
-        help="fail instead of skipping if this backend is unavailable (without NAME: every selected backend)",
+        help="fail if no test runs on this backend (without NAME: every selected backend)",
     )
     add(
         "--ovn-keep",
@@ -278,7 +278,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if reason is None:
         return
     item.user_properties.append(("ovn.unavailable", reason))
-    if backend in item.config.stash[OPTIONS_KEY].required:
+    options = item.config.stash[OPTIONS_KEY]
+    if backend in (*options.backends, *options.required):
         pytest.fail(f"backend {backend} is required, but is unavailable: {reason}", pytrace=False)
     pytest.skip(f"backend {backend} is unavailable: {reason}")
 
