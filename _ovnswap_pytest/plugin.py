@@ -554,7 +554,7 @@ class BackendTally:
             terminalreporter.write_line(f"backend {name} is required, but no test ran on it", red=True)
         if self._installation is not None:
             terminalreporter.write_line(kind_session.format_installation(self._installation))
-        if statement := project.describe_statement(terminalreporter.config, self._run_log.versions):
+        if statement := project.describe_statement(terminalreporter.config):
             terminalreporter.write_line(statement)
         is_emulated = self._installation is not None and not self._installation["chart"]
         for line in format_releases(self._run_log.versions, is_emulated=is_emulated):

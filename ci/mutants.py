@@ -15,7 +15,7 @@ from pathlib import Path
 
 from ci import mutant_records
 from ci.mutant_records import ALONE, STEP_CODE, WITH_BASELINE, format_score_row, percent
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.corpus_stage import load_corpus
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.mutation import scoring
@@ -37,7 +37,7 @@ def cpu_seconds() -> float:
 def build_settings(jobs: int = 1) -> GateSettings:
     """Return the default settings of ``ovnswap gate``, without the time limit."""
     corpus = load_corpus(ROOT / "scenarios" / "corpus")
-    return GateSettings(budget=None, jobs=jobs, profiles=CURRENT_PROFILES[:1], corpus=corpus)
+    return GateSettings(budget=None, jobs=jobs, profiles=VERSION_PROFILES[:1], corpus=corpus)
 
 
 def measure(subject: Subject, suffix: str, settings: GateSettings, run_limit: int) -> scoring.MutationScore:

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
         StepFailed,
     )
     from harness.executor import Executor
-    from harness.executors import create as create_cluster
     from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
     from harness.operations.backup import BackupResult, back_up_cluster
@@ -44,6 +43,7 @@ if TYPE_CHECKING:
     from harness.procedures.plan_file import plan_from_text
     from harness.procedures.remedies import diagnose
     from harness.procedures.request import PlanRequest
+    from harness.project import create_cluster
     from harness.rehearsal.campaign import Rehearsal, rehearse
     from harness.runner import run
     from harness.tape import Tape
@@ -127,11 +127,11 @@ _DEFINING_MODULES = {
     "apply_change": "harness.operations.changes",
     "back_up_cluster": "harness.operations.backup",
     "connect_cluster": "harness.executors.kube:connect",
-    "create_cluster": "harness.executors:create",
+    "create_cluster": "harness.project",
     "diagnose": "harness.procedures.remedies",
     "plan_from_text": "harness.procedures.plan_file",
     "read_cluster": "harness.addons.pasted.reader",
-    "rehearse": "harness.rehearsal.campaign",
+    "rehearse": "harness.project",
     "resumable": "harness.procedures.custom.resumable",
     "resume_change": "harness.operations.changes",
     "run": "harness.runner",

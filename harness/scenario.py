@@ -28,7 +28,6 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.commands import CommandCall, require_command_log
-from harness.cluster.spec import TODAY
 from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
 from harness.errors import BadInput
 from harness.executor import LabExecutor
@@ -86,7 +85,7 @@ def cluster(
             raise ValueError("kube_ovn and versions cannot be combined")
         if not (ovs := ovs_patch_release(kube_ovn)):
             raise ValueError(f"kube_ovn must be a release since v1.10.0, such as v1.16.2, not {kube_ovn!r}")
-        options["versions"] = replace(lab.spec().with_default_versions(TODAY).versions, kube_ovn=kube_ovn, ovs=ovs)
+        options["versions"] = replace(lab.spec().versions, kube_ovn=kube_ovn, ovs=ovs)
     return make(lab.spec(members, spares, **options))
 
 

@@ -1,7 +1,7 @@
 """Hypothesis strategies for custom scenarios: clusters, procedures, schedules, faults and complete rehearsals.
 
-Examples shrink towards the simplest case: three members, the versions in the documentation, ovnswap's own (guarded)
-procedure, no random delays and an early fault. This module requires the ``test`` extra (Hypothesis).
+Examples shrink towards the simplest case: three members, ovnswap's own (guarded) procedure, no random delays and an
+early fault. This module requires the ``test`` extra (Hypothesis).
 """
 
 from __future__ import annotations
@@ -10,22 +10,24 @@ from collections.abc import Sequence
 
 from hypothesis import strategies as st
 
+from harness import project
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 from harness.tape import Tape
 
 RELEASES = (
-    EXAMPLE_VERSIONS,
-    Versions(kubernetes=(1, 27), kube_ovn="v1.12.28", ovs="3.1"),
-    Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.5"),
+    TODAY,
     Versions(kubernetes=(1, 30), kube_ovn="v1.14.41", ovs="4.0"),
+    Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.5"),
+    Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1"),
+    Versions(kubernetes=(1, 27), kube_ovn="v1.12.28", ovs="3.1"),
 )
-"""Version combinations that are used in production, ordered from the oldest Raft implementation to the newest."""
+"""Version combinations with different behavior, for a procedure that must work on several releases."""
 
 NODE_FAULTS = (
     *(FaultKind.CRASH, FaultKind.PAUSE, FaultKind.RESUME, FaultKind.PARTITION),
@@ -35,14 +37,17 @@ NODE_FAULTS = (
 
 
 def clusters(
-    members: Sequence[int] = (3, 5), spares: Sequence[int] = (0, 1), releases: Sequence[Versions] = RELEASES
+    members: Sequence[int] = (3, 5), spares: Sequence[int] = (0, 1), releases: Sequence[Versions] = ()
 ) -> st.SearchStrategy[ClusterSpec]:
-    """Generate cluster specs, sampling the member count, spare count and versions from the arguments."""
+    """Generate cluster specs, sampling the member count, spare count and versions from the arguments.
+
+    By default, the clusters have the releases that ovnswap.toml states, or else the newest examined ones.
+    """
     return st.builds(
         ClusterSpec,
         members=st.sampled_from(members),
         spares=st.sampled_from(spares),
-        versions=st.sampled_from(releases),
+        versions=st.sampled_from(releases or (project.with_stated_releases(ClusterSpec()).versions,)),
         placement=st.sampled_from(("selector", "affinity")),
     )
 
@@ -110,10 +115,12 @@ def cases(
     *,
     names: Sequence[str] = ("guarded", "documented"),
     most: int = 2,
+    releases: Sequence[Versions] = (),
 ) -> st.SearchStrategy[Case]:
     """Generate rehearsal cases for :func:`harness.rehearsal.single_run.run`.
 
-    Each case has a cluster, a procedure, up to ``most`` faults and a schedule.
+    Each case has a cluster, a procedure, up to ``most`` faults and a schedule. ``releases`` is passed to
+    :func:`clusters`.
     """
 
     def of(spec: ClusterSpec) -> st.SearchStrategy[Case]:
@@ -121,7 +128,7 @@ def cases(
         plans = st.lists(planned_faults(spec, faults), max_size=most).map(_ordered)
         return st.builds(Case, procedures(spec, names), st.just(spec), plans, seeds)
 
-    return clusters().flatmap(of)
+    return clusters(releases=releases).flatmap(of)
 
 
 def _ordered(planned: Sequence[PlannedFault]) -> tuple[PlannedFault, ...]:

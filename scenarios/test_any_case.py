@@ -19,7 +19,9 @@ pytestmark = pytest.mark.ovn(backends=["sim"])
 
 NODE_FAULTS = ("crash", "restart", "node-loss", "partition", "one-way", "pause")
 OPERATOR_FAULTS = ("operator-dies", "operator-pauses", "lost-answer", "stale-view")
-CASES = strategies.cases([FAULTS[name] for name in (*NODE_FAULTS, *OPERATOR_FAULTS)], names=("guarded",))
+CASES = strategies.cases(
+    [FAULTS[name] for name in (*NODE_FAULTS, *OPERATOR_FAULTS)], names=("guarded",), releases=strategies.RELEASES
+)
 
 
 @given(case=CASES)

@@ -53,7 +53,9 @@ class MembershipChangeMachine(RuleBasedStateMachine):
 
     @initialize(data=st.data())
     def create_cluster(self, data: st.DataObject) -> None:
-        self.spec = data.draw(strategies.clusters(members=(3,), spares=(1,)), label="cluster")
+        self.spec = data.draw(
+            strategies.clusters(members=(3,), spares=(1,), releases=strategies.RELEASES), label="cluster"
+        )
         self.request: PlanRequest = data.draw(strategies.procedures(self.spec, ("guarded",)), label="procedure")
         tape = data.draw(strategies.tapes(longest=8), label="tape")
         self.inner = self.exit_stack.enter_context(self.lab.closing(self.spec, tape=tape))

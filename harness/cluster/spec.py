@@ -15,22 +15,11 @@ from harness.cluster.tls import find_real_tls
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
 
-
-EXAMPLE_VERSIONS = Versions(kubernetes=(1, 20), kube_ovn="v1.13.15", ovs="3.1")
-"""The default versions of a :class:`ClusterSpec`.
-
-They are Kubernetes 1.20, the OVS of Debian 12, and the last Kube-OVN release whose start script does not save the Raft
-header (the cluster ID and server ID) in a separate file.
-
-Do not change these versions. Plans, seeds and fault injection points that specify no versions depend on them.
-"""
-
-_UNSET_VERSIONS = replace(EXAMPLE_VERSIONS)
-"""An equal object, whose identity shows that the creator of a :class:`ClusterSpec` has not chosen its versions."""
-
 TODAY = Versions(kubernetes=(1, 36), kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
-"""The newest examined releases, which ``lab``, ``gate`` and ``rehearse`` use by default. Upstream has newer ones."""
+"""The newest examined releases. Every lab runs them unless the user or the input states others."""
 
+_UNSET_VERSIONS = replace(TODAY)
+"""An equal object, whose identity shows that the creator of a :class:`ClusterSpec` has not chosen its versions."""
 
 CHART_V2_VERSION_COMPATIBILITY = "25.03"
 """The default value of OVN_VERSION_COMPATIBILITY in the Helm chart kube-ovn-v2."""

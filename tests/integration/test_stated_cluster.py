@@ -234,7 +234,7 @@ def test_rehearsal_applies_or_reports_every_key(project, key: str) -> None:
 
 SCENARIO = """
 from harness import ClusterSpec, scenario
-from harness.cluster.spec import EXAMPLE_VERSIONS
+from harness.cluster.spec import TODAY
 
 
 def test_clusters(ovn):
@@ -242,7 +242,7 @@ def test_clusters(ovn):
         scenario.cluster(ovn),
         scenario.cluster(ovn, members=2, kube_ovn="v1.16.2"),
         ovn(ClusterSpec(members=1)),
-        ovn(ClusterSpec(members=1, versions=EXAMPLE_VERSIONS)),
+        ovn(ClusterSpec(members=1, versions=TODAY)),
     ):
         view = cluster.view()
         name = view.labelled()[0].name[:4]

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import (
     DATABASES,
     ClusterView,
@@ -23,7 +24,6 @@ from harness.cluster import (
     Workload,
 )
 from harness.cluster.addresses import host_of, raft_address
-from harness.cluster.spec import EXAMPLE_VERSIONS
 
 LABEL = ("kube-ovn/role", "master")
 NAMESPACE = "kube-system"
@@ -142,7 +142,7 @@ class Cluster:
     pods: list[Pod]
     workloads: dict[str, Workload]
     raft: dict[Database, Raft]
-    versions: Versions = EXAMPLE_VERSIONS
+    versions: Versions = V1_13_OVS_3_1
     at: float = 1000.0
     overrides: dict[tuple[Database, str], Callable[[MemberStatus], MemberStatus]] = field(default_factory=dict)
 

@@ -8,9 +8,10 @@ from dataclasses import replace
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.formats.exported_plans import relies_on_deletion_cost
 from harness.cluster import Versions
-from harness.cluster.spec import EXAMPLE_VERSIONS
+from harness.cluster.rollout_order import COST_SINCE
 
-_FIRST_WITH_DELETION_COST = (1, 22)
+_WITHOUT_COST = (1, 20)
+"""The Kubernetes release for a runbook that was exported for a cluster without pod-deletion-cost."""
 
 
 def list_candidate_profiles(profiles: Sequence[Versions]) -> tuple[Versions, ...]:
@@ -19,7 +20,7 @@ def list_candidate_profiles(profiles: Sequence[Versions]) -> tuple[Versions, ...
     if is_stated:
         return tuple(profiles)
     # All default releases have deletion costs, but a runbook may have been exported for an older cluster.
-    return (*profiles, EXAMPLE_VERSIONS)
+    return (*profiles, replace(profiles[0], kubernetes=_WITHOUT_COST))
 
 
 def select_export_profiles(
@@ -34,7 +35,7 @@ def select_export_profiles(
     sets_cost = relies_on_deletion_cost(subject.data) if subject.runs_export else None
 
     def matches(profile: Versions) -> bool:
-        return (profile.kubernetes >= _FIRST_WITH_DELETION_COST) is sets_cost
+        return (profile.kubernetes >= COST_SINCE) is sets_cost
 
     first_match = next(filter(matches, (*profiles, *candidates)), None)
     selected = []

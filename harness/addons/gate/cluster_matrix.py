@@ -14,29 +14,12 @@ from harness.addons.gate._untested_releases import describe_versions
 from harness.cluster import DATABASES, ClusterView, Versions
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
 from harness.rehearsal.old_files import LEADS, OLD_FILES
 from harness.util.phrases import count_noun
 
 VERSION_PROFILES: tuple[Versions, ...] = (
-    EXAMPLE_VERSIONS,
-    Versions(kubernetes=(1, 22), kube_ovn="v1.16.2", ovs=ovs_patch_release("v1.16.2")),
-    Versions(kubernetes=(1, 27), kube_ovn="master", ovs="newest"),
-    Versions(kubernetes=(1, 20), kube_ovn="v1.15.9", ovs=ovs_patch_release("v1.15.9")),
-    Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs=ovs_patch_release("v1.15.24")),
-)
-"""Combinations of Kubernetes, Kube-OVN and OVS versions that cover the relevant differences in behavior.
-
-Kubernetes is tested with and without pod-deletion-cost, and OVS with and without pre-vote support. The Kube-OVN
-releases cover four ways of handling database files:
-
-- The release keeps no copy of a server's cluster ID and server ID.
-- It saves these IDs in a header file (``.hdr``), from which it re-creates a lost database file.
-- It also compares the saved cluster ID with that of the running servers.
-- A leader deletes its database if the cluster has fewer members than NODE_IPS lists.
-"""
-CURRENT_PROFILES = (
     TODAY,
     Versions(kubernetes=(1, 29), kube_ovn="v1.13.15", ovs=ovs_patch_release("v1.13.15")),
     Versions(kubernetes=(1, 34), kube_ovn="master", ovs="newest"),
@@ -45,9 +28,15 @@ CURRENT_PROFILES = (
 )
 """The default versions of ``ovnswap gate``. The first decides the verdict, and the others can only add warnings.
 
-Each Kube-OVN release is paired with the OVS that it ships. They cover the same differences in Kube-OVN as
-:data:`VERSION_PROFILES`. The charts require Kubernetes 1.29 since Kube-OVN v1.14. No entry has an older Kubernetes, so
-each pair can be installed, even if the user states another Kube-OVN release.
+Each Kube-OVN release is paired with the OVS that it ships. The releases cover four ways of handling database files:
+
+- The release keeps no copy of a server's cluster ID and server ID.
+- It saves these IDs in a header file (``.hdr``), from which it re-creates a lost database file.
+- It also compares the saved cluster ID with that of the running servers.
+- A leader deletes its database if the cluster has fewer members than NODE_IPS lists.
+
+The charts require Kubernetes 1.29 since Kube-OVN v1.14. No entry has an older Kubernetes, so each pair can be
+installed, even if the user states another Kube-OVN release.
 """
 
 FOLLOWER, LEADER, FIRST, FIRST_LEADS, NEW = "follower", "leader", "first", "first, leads", "newcomer"

@@ -19,12 +19,11 @@ from harness.addons.runbooks.new_nodes import NODE_NAME_PATTERN, parse_new_nodes
 from harness.addons.runbooks.stub_rules import parse_stubs
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
+from harness.migrations.project_file import migrate_project_file
 from harness.util.project_file import CONFIG_FILE as CONFIG_FILE  # noqa: PLC0414
 from harness.util.project_file import find_config as find_config  # noqa: PLC0414
 from harness.util.terminal_text import decode_lenient
 
-SCOPE_KEY, GATE_ONLY, ALL_USES = "applies-to", "gate", "all"
-"""The top-level key that selects where the stated cluster applies, and its values. Before 0.8.0, only the gate did."""
 MAX_CONFIG_BYTES = 1 << 20
 MAX_MEMBERS = 9
 MAX_STALL_LIMIT = 3600
@@ -32,7 +31,6 @@ _FORMAT = 1
 _TEMPLATE = f"""\
 # The scenarios, the gate, rehearsals and every other lab use this cluster. Arguments and options override this file.
 version = {_FORMAT}
-{SCOPE_KEY} = "{ALL_USES}"
 
 [cluster]
 # kube-ovn = "v1.16.2"
@@ -79,7 +77,6 @@ class GateConfig:
     path: Path | None = None
     cluster: Statement = Statement()
     procedures: Mapping[str, Statement] = field(default_factory=dict)
-    applies_to_all: bool = False
 
     def locate(self, name: str) -> str:
         """Return the path of a file that the configuration names, relative to the current directory."""
@@ -142,10 +139,10 @@ def _is_procedure_name(key: str) -> bool:
 def load_config(path: Path) -> GateConfig:
     """Read and validate the configuration. Raise :class:`BadInput` if it is unreadable or invalid."""
     name = os.path.relpath(path)
-    document = _read_toml(path, name)
+    document = migrate_project_file(_read_toml(path, name))
     if (version := document.pop("version", _FORMAT)) != _FORMAT:
         raise BadInput(f"{name}: unsupported version {version!r}", todo=f"upgrade ovnswap, or set version = {_FORMAT}")
-    tables = dict(_validate(document, {SCOPE_KEY: _SCOPE, "cluster": _TABLE, "procedures": _TABLE}, name))
+    tables = dict(_validate(document, {"cluster": _TABLE, "procedures": _TABLE}, name))
     cluster = _parse_statement(tables.get("cluster", {}), _CLUSTER_KEYS, f"{name}: [cluster]")
     procedures = {}
     for key, table in tables.get("procedures", {}).items():
@@ -153,7 +150,7 @@ def load_config(path: Path) -> GateConfig:
         if not isinstance(table, dict) or "\0" in key:
             raise BadInput(f"{where} is not a valid table", todo=_QUOTE_ADVICE)
         procedures[key] = _parse_statement(table, _PROCEDURE_KEYS, where)
-    return GateConfig(path, cluster, procedures, applies_to_all=tables.get(SCOPE_KEY) == ALL_USES)
+    return GateConfig(path, cluster, procedures)
 
 
 def format_config(cluster: Mapping[str, str | int | None]) -> str:
@@ -203,8 +200,6 @@ def _validate(table: Mapping[str, Any], keys: Mapping[str, _ValueRule], where: s
             # TOML reads the dots of an unquoted file name as nested tables.
             is_split_name = isinstance(value, dict) and keys is _PROCEDURE_KEYS
             todo = _QUOTE_ADVICE if is_split_name else f"use {', '.join(keys)}"
-            if key == SCOPE_KEY:
-                todo = "move that line above the first table"
             raise BadInput(f"{where}: unknown key {key!r}", todo=todo)
         if not keys[key].is_valid(value):
             raise BadInput(f"{where}: invalid value for {key}: {value!r:.80}", todo=f"use {keys[key].expected}")
@@ -223,7 +218,6 @@ def _match_text(pattern: str) -> Callable[[Any], bool]:
 
 _QUOTE_ADVICE = 'put the name in quotes, as in [procedures."runbooks/replace.sh"]'
 _TABLE = _ValueRule("a table", lambda value: isinstance(value, dict))
-_SCOPE = _ValueRule(f'"{ALL_USES}" or "{GATE_ONLY}"', lambda value: value in (ALL_USES, GATE_ONLY))
 _STRINGS = _ValueRule(
     'a list of strings, such as ["a", "b"]',
     lambda value: isinstance(value, list) and all(map(_match_text(r"[^\0]*"), value)),

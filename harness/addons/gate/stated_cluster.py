@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.addons.gate.config import ALL_USES, MAX_CONFIG_BYTES, SCOPE_KEY, GateConfig, Statement, load_config
-from harness.cluster import Versions
+from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, load_config
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.cluster.version_overrides import override_versions
-from harness.errors import BadInput, OvnswapError
+from harness.errors import BadInput
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
-
-_SCOPE_SETTING = re.compile(rb"(?im)appl\w*[-_ ]?to\b|=\s*.all.\s*$")
-"""The setting ``applies-to = "all"`` in an invalid file, even if the setting itself is misspelled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +35,6 @@ class StatedCluster:
     """
 
     name: str
-    applies_to_all: bool
     statement: Statement
 
     def read_spec(self) -> ClusterSpec:
@@ -75,41 +68,16 @@ class StatedCluster:
             parts.append("no Kube-OVN release is stated, so the default is the newest examined one")
         return clean(f"using {self.name}: {', '.join(parts) or 'options override the stated cluster'}")
 
-    def describe_mismatch(
-        self, tested: Versions, members: int | None = None, *, kube_ovn: bool = True, kubernetes: bool = True
-    ) -> str:
-        """Return a note if the lab is not the stated cluster, or else "". The flags select the releases to compare."""
-        stated, has_file = self.statement, self.statement.file is not None
-        try:
-            versions = self.read_spec().versions
-        except OvnswapError:  # Only the gate uses this cluster file, and it reports the error.
-            return ""
-        differences = []
-        if members is not None and stated.members not in (None, members):
-            differences.append(f"{count_noun(members, 'member')} instead of {stated.members}")
-        if kube_ovn and (stated.kube_ovn or has_file) and tested.kube_ovn != versions.kube_ovn:
-            differences.append(f"Kube-OVN {tested.kube_ovn} instead of {versions.kube_ovn}")
-        if kubernetes and (stated.kubernetes or has_file) and tested.kubernetes != versions.kubernetes:
-            differences.append("Kubernetes {}.{} instead of {}.{}".format(*tested.kubernetes, *versions.kubernetes))
-        if not differences:
-            return ""
-        fix = f'to test the stated cluster, add {SCOPE_KEY} = "{ALL_USES}" at the top of {self.name}'
-        return clean(f"note: this tests {' and '.join(differences)}; {fix}")
+
+def load_stated_cluster(path: Path, procedure: str = "") -> StatedCluster:
+    """Return the cluster that the file ``path`` states for ``procedure``, which is a file or a procedure's name."""
+    return select_stated_cluster(load_config(path), procedure)
 
 
-def load_stated_cluster(path: Path, procedure: str = "") -> StatedCluster | None:
-    """Return the cluster that the file ``path`` states for ``procedure``, which is a file or a procedure's name.
-
-    Return None if the file is invalid and applies only to the gate, because no other command used to read it.
-    """
-    try:
-        config = load_config(path)
-    except BadInput:
-        with suppress(OSError), path.open("rb") as file:
-            if _SCOPE_SETTING.search(file.read(MAX_CONFIG_BYTES).replace(b"\0", b"")):
-                raise
-        return None
-    return StatedCluster(config.locate(path.name), config.applies_to_all, _combine_tables(config, procedure))
+def select_stated_cluster(config: GateConfig, procedure: str = "") -> StatedCluster:
+    """Return the cluster that the loaded file ``config`` states for ``procedure``."""
+    name = config.locate(config.path.name if config.path else CONFIG_FILE)
+    return StatedCluster(name, _combine_tables(config, procedure))
 
 
 def _combine_tables(config: GateConfig, name: str) -> Statement:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import ipaddress
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -34,7 +34,7 @@ from harness.cluster.running_releases import select_simulated_release
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
     CHART_V2_VERSION_COMPATIBILITY,
-    EXAMPLE_VERSIONS,
+    TODAY,
     ClusterSpec,
     ServerId,
     with_installation,
@@ -110,10 +110,12 @@ class ParsedCluster:
         return self.view is not None and self.view.knows(fact)
 
 
-def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs: str = "") -> LabFromFiles:
+def spec_from_files(
+    paths: Sequence[str], options: LabOverrides, read_defaults: Callable[[], Versions] = lambda: TODAY
+) -> LabFromFiles:
     """Return a lab that mirrors the cluster described by the files in ``paths``.
 
-    If neither the options nor the files give an OVS release, use ``default_ovs``, or else the one that Kube-OVN ships.
+    ``read_defaults`` supplies each release that neither the options nor the files give. It is called only if needed.
 
     Raise :class:`BadInput` if a file is invalid, or if a lab cannot reproduce the cluster. Raise :class:`Refused` if
     a cluster file is valid, but no server responded while it was collected, or a lab cannot have its members.
@@ -128,7 +130,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
                     database_files.is_database(file.read(16)) and Path(path).stat().st_size <= MAX_INPUT_BYTES * 4
                 )
         if is_database:
-            ovs = override_versions(EXAMPLE_VERSIONS, None, options.kube_ovn, options.ovs, known_ovs=default_ovs).ovs
+            ovs = override_versions(read_defaults(), None, options.kube_ovn, options.ovs).ovs
             databases.append(database_files.summarize_file(Path(path).absolute(), ovs))
         else:
             texts.append(Text(display_name(path), files.read(path, "")))
@@ -139,7 +141,7 @@ def spec_from_files(paths: Sequence[str], options: LabOverrides, *, default_ovs:
         raise describe_truncation(str(truncated_at))
     cluster = _parse_texts(texts, bool(databases), options)
     view, assumptions = cluster.view, list(cluster.assumptions)
-    releases = _resolve_versions(cluster, options, assumptions, default_ovs=default_ovs)
+    releases = _resolve_versions(cluster, options, assumptions, read_defaults)
     # Faults to reproduce on nodes that are up, each under the name that --initial-fault uses.
     initial_faults: list[tuple[str, Node]] = []
     if view is not None and not databases:
@@ -355,16 +357,19 @@ def _node_ips_order(
 
 
 def _resolve_versions(
-    cluster: ParsedCluster, options: LabOverrides, assumptions: list[str], *, default_ovs: str
+    cluster: ParsedCluster, options: LabOverrides, assumptions: list[str], read_defaults: Callable[[], Versions]
 ) -> Versions:
-    """Return the versions, taken from the options, the files or the example defaults, in that order of precedence."""
+    """Return each version from the options, or else from the files, or else the default one."""
     seen = Versions()
     if cluster.view is not None:
         seen = replace(cluster.view.versions, kube_ovn=select_simulated_release(cluster.view))
     known = {"kubernetes": cluster.has_fact(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}
-    defaults = replace(EXAMPLE_VERSIONS, kubernetes=seen.kubernetes) if known["kubernetes"] else EXAMPLE_VERSIONS
+    is_complete = all(known[name] or getattr(options, name) for name in ("kubernetes", "kube_ovn"))
+    defaults = TODAY if is_complete else read_defaults()
+    if known["kubernetes"]:
+        defaults = replace(defaults, kubernetes=seen.kubernetes)
     release = options.kube_ovn or seen.kube_ovn or None
-    versions = override_versions(defaults, options.kubernetes, release, options.ovs, known_ovs=seen.ovs or default_ovs)
+    versions = override_versions(defaults, options.kubernetes, release, options.ovs, known_ovs=seen.ovs)
     origin = f", the version in Kube-OVN {release}" if ovs_patch_release(release or "") else ""
     shown = ".".join(map(str, versions.kubernetes))
     guesses = {

@@ -122,7 +122,7 @@ def apply_stop(context: click.Context, /, targets: tuple[str, ...], wait: float,
         raise BadInput(f"--hold is out of range: {hold:g} s", todo="use a duration from 1m to 24h")
     names = _move_files_to_source(context, targets)
     source = ClusterSource.from_context(context, modifies_cluster=True)
-    source.require_cluster()
+    source.require_backend()
     if source.files and not source.stated_file:
         todo = "use --backend kube without files, or check the file with `ovnswap check stop`"
         raise BadInput("apply stop needs a live cluster", why="it moves leaderships and takes the lock", todo=todo)

@@ -12,7 +12,6 @@ from harness.cli.change_output import confirm_step, print_result, report_outcome
 from harness.cli.commands._stop import apply_stop
 from harness.cli.inputs import kubeconfig, new_cluster, snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.default_releases import with_recorded_releases
 from harness.cli.inputs.lab_spec import build_lab_spec
 from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, files_argument, run_options
@@ -42,9 +41,9 @@ def apply() -> None:
 
     Pass either a verb or a plan that was saved with `ovnswap plan -o json`.
 
-    With --backend kube, ovnswap checks permissions, locks the cluster against other runs, shows the plan and asks for
-    confirmation. Otherwise, it creates a temporary lab in which a test client writes throughout the run. A lab needs no
-    confirmation.
+    --backend is required. With kube, ovnswap checks permissions, locks the cluster against other runs, shows the plan
+    and asks for confirmation. Any other backend creates a temporary lab in which a test client writes throughout the
+    run. A lab needs no confirmation.
     """
 
 
@@ -66,9 +65,8 @@ def _apply(
     parsed_options = RunOptions.from_context(context)
     recorded = plan.lab if plan is not None else None
     source = ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded)
-    if recorded is not None:
-        source = with_recorded_releases(source, recorded)
     source.check_node(request.node if request.verb != PlanVerb.RESTORE else "")
+    source.require_backend()
     assert source.backend is not None, "a command that changes the cluster always has a backend"
     if unattended and (source.files or not source.is_cluster):
         raise BadInput(

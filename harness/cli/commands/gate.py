@@ -131,17 +131,17 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
 @max_stall_option
 @shared_option(
     "--kubernetes",
-    metavar="1.20",
+    metavar="RELEASE",
     help="Test only this Kubernetes release. Default: 1.36. A failure on older ones is a warning.",
 )
 @shared_option(
     "--kube-ovn",
-    metavar="v1.13.15",
+    metavar="RELEASE",
     help="Test only this Kube-OVN release. Default: the newest examined release. A failure on others is a warning.",
 )
 @shared_option(
     "--ovs",
-    metavar="3.1",
+    metavar="RELEASE",
     help="Test only this OVS release. Default: the one that the Kube-OVN release ships.",
 )
 @click.option(

@@ -133,7 +133,6 @@ def lab(
     with block_signals():
         from harness.cli.inputs import new_cluster
         from harness.cli.inputs.cluster_source import NO_SEED_DESCRIPTION, ClusterSource
-        from harness.cli.inputs.default_releases import report_older_releases, with_current_releases, with_replayed_ovs
         from harness.cli.inputs.lab_spec import build_lab_spec
     source = ClusterSource.from_context(context, modifies_cluster=True)
     if source.backend not in BACKENDS:
@@ -156,14 +155,6 @@ def lab(
         raise BadInput(f"ovnswap lab requires the Python package {missing[0]}", todo=extras.install_command("lab"))
     if shutil.which("kubectl") is None:
         print_message("note: kubectl not found; on Debian, install the package kubernetes-client")
-    # Use current releases only if the user gave no seed and no cluster file. A seeded run keeps the original default
-    # releases, so that the same seed reproduces the same run in later ovnswap versions.
-    uses_current_releases = source.is_stated or (not (game_day or source.files) and source.options.seed is None)
-    if uses_current_releases:
-        source = with_current_releases(source)
-    else:
-        source = with_replayed_ovs(source) if game_day else source
-        report_older_releases(source, "--game-day with a number" if game_day else "--seed")
     if game_day == 0:
         game_day = context.params["game_day"] = int.from_bytes(os.urandom(2), "big") + 1
     spec = build_lab_spec(context, source)
@@ -275,12 +266,10 @@ def _build_replay_command(context: click.Context, source: ClusterSource, spec: C
     command = shlex.split(reconstruct_command(context))
     if source.stated_file:
         command += ["--from", source.stated_file]
-    elif source.is_stated and "--members" not in command:
+    elif not source.files and "--members" not in command:
         command += ["--members", str(spec.members)]
-    if not source.files or source.options.kube_ovn or source.stated_file:
-        releases = spec.versions.options(ovs=source.backend == "sim").items()
-        command += [word for option, release in releases if option not in command for word in (option, release)]
-    return command
+    releases = spec.versions.options(ovs=source.backend == "sim").items()
+    return command + [word for option, release in releases if option not in command for word in (option, release)]
 
 
 def _run_practice_session(

@@ -31,7 +31,7 @@ from harness.cli.options.values import OptionGroup
 from harness.cli.output import check_writable, print_message, write
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
 from harness.procedures.plan import is_python_procedure
 from harness.report import json_data
@@ -168,7 +168,7 @@ def _read_or_run(
         and (source.files or source.backend == "sim")
         and (primary or not programs.find_placeholder(content, file))
     ):
-        from harness.addons.gate.releases import lint_on_releases
+        from harness.addons.gate.script_campaign import lint_by_running
         from harness.cli.inputs.lab_spec import build_lab_spec
 
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
@@ -176,12 +176,11 @@ def _read_or_run(
             base = build_lab_spec(context, source, is_input_described=True)
             if primary:
                 base = _minimal_lab(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
-            others = () if _is_release_known(source, base) else (TODAY,)
-            executed, run_findings, releases = lint_on_releases(
-                Subject.program(file, content, base, arguments), primary, others, print_message
+            executed, run_findings = lint_by_running(
+                Subject.program(file, content, base, arguments), primary, print_message
             )
             kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
-            return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), releases
+            return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), [base.versions.kube_ovn]
         except BadInput as error:
             if not (isinstance(parse_error, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
                 print_message(f"note: the file is only analyzed, not run: {error}")
@@ -207,15 +206,6 @@ def _has_only_unknown_commands(procedures: list[Runbook], findings: list[LintFin
     errors = {finding.rule for finding in findings if finding.level == ERROR}
     has_mention = any(line.is_mention for line in procedures[0].unclear)
     return errors == {NOT_UNDERSTOOD} and len(procedures) == 1 and not has_mention
-
-
-def _is_release_known(source: ClusterSource, lab: ClusterSpec) -> bool:
-    """Return whether the lab's Kube-OVN release comes from an option or a cluster file, and not from the default."""
-    from harness.cli.inputs.snapshot import take_snapshot
-
-    if source.options.kube_ovn or lab.versions.kube_ovn != EXAMPLE_VERSIONS.kube_ovn:
-        return True
-    return bool(source.files and take_snapshot(source).view.versions.kube_ovn)
 
 
 def _minimal_lab(requested: ClusterSpec, view: ClusterView, text: str) -> ClusterSpec:

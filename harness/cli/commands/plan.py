@@ -14,15 +14,17 @@ from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.collected import refusing_collected_state
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
+from harness.cli.inputs.stated_cluster import read_default_releases
 from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Fact, Versions
 from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode
 from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures.plan import Plan
@@ -92,8 +94,7 @@ def _plan(
         # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
         uid = (source.is_cluster and source.options.allow_cluster) or ""
         new_plan = replace(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
-        if snapshot.view.versions.kube_ovn:  # A rehearsal of the saved plan then uses the cluster's releases.
-            new_plan = replace(new_plan, lab=select_lab_versions(snapshot.view))
+        new_plan = replace(new_plan, lab=_select_recorded_releases(context, snapshot.view))
     if source.is_cluster:
         from harness.operations.apply import check_release
 
@@ -122,6 +123,14 @@ def _plan(
             print_message(f"refused: {check.id}: {check.seen} ({check.why}) -> {check.one_line_fix}")
     if new_plan.refusals:
         context.exit(ExitCode.REFUSED)
+
+
+def _select_recorded_releases(context: click.Context, view: ClusterView) -> Versions | None:
+    """Return the releases on which to rehearse a saved plan for ``view``, or None if the input shows none."""
+    is_known = (view.knows(Fact.KUBERNETES), bool(view.versions.kube_ovn))
+    if not any(is_known):
+        return None
+    return select_lab_versions(view, TODAY if all(is_known) else read_default_releases(context))
 
 
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:

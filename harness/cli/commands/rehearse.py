@@ -15,22 +15,17 @@ from click.core import ParameterSource
 from harness import executors, tape
 from harness.addons.lab.stubs import describe_stubs, get_stubs
 from harness.addons.runbooks.formats import source_file
-from harness.addons.runbooks.formats.exported_plans import is_export, relies_on_deletion_cost
+from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.default_releases import (
-    report_older_releases,
-    with_current_releases,
-    with_recorded_releases,
-    with_replayed_ovs,
-)
 from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
 from harness.cli.inputs.initial_leaders import select_leaders
 from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.plan_size import with_plan_size
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
+from harness.cli.inputs.recorded_releases import find_recorded_releases
 from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.aliases import ROLE_ALIASES, aliased_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
@@ -179,6 +174,7 @@ _options = combine_options(
             help="Start with these members as the leaders of nb and sb. Default: the leaders in the cluster file.",
         ),
         max_stall_option,
+        click.option("--no-config", is_flag=True, help="Ignore ovnswap.toml, as replay commands do."),
         click.option(
             "--pace", type=click.FloatRange(0, 3600), default=0.0, help="Delay between steps, in cluster seconds."
         ),
@@ -412,43 +408,10 @@ def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -
 
 
 def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
-    """Return the lab to rehearse in, and select its default Kubernetes, Kube-OVN and OVS releases.
-
-    The default is the newest examined releases. A saved ``plan`` uses the releases recorded in it, if any.
-
-    Unless ovnswap.toml states the cluster for every command, some input keeps the original default releases,
-    because it may come from an earlier ovnswap version and must reproduce the same run.
-    This applies to a saved plan without recorded releases, an exported plan (the file content
-    ``text``), ``--seed``, ``--replay-schedule`` and ``--at``. Only a single run with one of these three options can be
-    a replay command, so only that run also keeps its OVS release if ``--kube-ovn`` is given.
-    """
-    recorded = plan.lab if plan is not None else None
+    """Return the lab in which to rehearse the saved ``plan``, or the file with the content ``text``."""
+    recorded = find_recorded_releases(plan, text, options.tape_text)
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded))
-    if plan is not None:
-        source = with_plan_size(context, source, plan)
-    if source.is_stated:
-        return source
-    is_replay = options.is_one_run and bool(options.hits or options.tape_text or source.options.seed is not None)
-    if recorded is not None:
-        source = with_recorded_releases(source, recorded)
-        return with_replayed_ovs(source) if is_replay else source
-    if source.backend == "kind" and plan is None:  # No earlier ovnswap version could rehearse on kind.
-        return with_current_releases(source)
-    if relies_on_deletion_cost(text):  # These commands do not work on the original default release of Kubernetes.
-        return with_current_releases(source)
-    if is_replay:
-        source = with_replayed_ovs(source)
-    causes = {
-        "a plan without recorded releases": plan is not None or is_export(text),
-        "--at": bool(options.hits),
-        "--replay-schedule": bool(options.tape_text),
-        "--seed": source.options.seed is not None,
-    }
-    for cause, applies in causes.items():
-        if applies:
-            report_older_releases(source, cause)
-            return source
-    return with_current_releases(source)
+    return source if plan is None else with_plan_size(context, source, plan)
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE

@@ -17,10 +17,10 @@ from harness.cli import suggestions
 from harness.cli.inputs import kubeconfig, stdin
 from harness.cli.inputs.files import display_name
 from harness.cli.inputs.paths import expand_directories, has_path_syntax
-from harness.cli.inputs.stated_cluster import apply_stated_cluster
+from harness.cli.inputs.stated_cluster import apply_lab_defaults
 from harness.cli.options.values import ClusterOptions, selected_versions
 from harness.cluster import Versions
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 
 DEFAULT_BACKEND = "sim"
@@ -55,10 +55,8 @@ class ClusterSource:
     """The ``--from`` files, which describe either the cluster itself or the model for a lab."""
     unnamed: bool = False
     """Whether neither a cluster nor a lab was specified, so :data:`DEFAULT_BACKEND` provides an example."""
-    releases: Versions = EXAMPLE_VERSIONS
-    """The lab's releases, unless options or files override them."""
-    pinned_ovs: str = ""
-    """The OVS release of a saved plan or a replayed run. It takes precedence over the one that ``--kube-ovn`` ships."""
+    recorded: Versions | None = None
+    """The releases of a saved plan or schedule."""
     is_stated: bool = False
     """Whether ovnswap.toml supplies the lab's defaults."""
     stated_file: str = ""
@@ -79,7 +77,7 @@ class ClusterSource:
             modifies_cluster: Whether the command modifies the cluster. If so, files can only describe the cluster that
                 a lab copies.
             pipes: Whether to read the cluster from stdin if no other source is specified.
-            recorded: The releases of a saved plan, which take precedence over those in ovnswap.toml.
+            recorded: The releases of a saved plan or schedule, which take precedence over those in ovnswap.toml.
         """
         options = ClusterOptions.from_params(context.params)
         origins = {name: context.get_parameter_source(name) for name in context.params}
@@ -124,21 +122,18 @@ class ClusterSource:
         _check_compatible(
             specified - {"froms", "node_ips", "namespace"} if modifies_cluster and files else specified, backend, text
         )
-        source = cls(options, backend, files, unnamed)
+        source = cls(options, backend, files, unnamed, recorded)
         suggestions.set_current_cluster(source._selection_arguments(specified))
-        return source._with_stated_cluster(context, recorded, modifies_cluster=modifies_cluster)
+        return source._with_stated_cluster(context, modifies_cluster=modifies_cluster)
 
-    def _with_stated_cluster(
-        self, context: click.Context, recorded: Versions | None, *, modifies_cluster: bool
-    ) -> ClusterSource:
-        """Return this source with the values from ovnswap.toml, if it is a lab that no input files describe."""
+    def _with_stated_cluster(self, context: click.Context, *, modifies_cluster: bool) -> ClusterSource:
+        """Return this source with the recorded and stated values, if it is a lab that no input files describe."""
         if self.backend is None or self.is_cluster or self.files:
             return self
-        if (file := apply_stated_cluster(context, self.backend, recorded)) is None:
-            return self
+        file = apply_lab_defaults(context, self.backend, self.recorded)
         files = (file,) if file and modifies_cluster else ()
         options = replace(ClusterOptions.from_params(context.params), froms=files)
-        return replace(self, options=options, files=files, releases=TODAY, is_stated=True, stated_file=file)
+        return replace(self, options=options, files=files, is_stated=file is not None, stated_file=file or "")
 
     def _selection_arguments(self, specified: set[str]) -> suggestions.ClusterArguments:
         """Return the arguments that select the same cluster in the commands that messages suggest.
@@ -164,14 +159,24 @@ class ClusterSource:
             unnamed = suggestions.real_cluster_arguments(ClusterOptions(kube_context="NAME"))
             # The Helm command has its own placeholder, which the shell refuses.
             return replace(unnamed, for_read_commands=text, for_helm=())
-        backend = [] if self.backend == DEFAULT_BACKEND else ["--backend", self.backend]
-        lab = [*backend, *given(*LAB_OPTIONS), *text]
-        return suggestions.ClusterArguments(text if files else lab, lab)
+        backend, lab = ["--backend", self.backend], [*given(*LAB_OPTIONS), *text]
+        for_read_commands = lab if self.backend == DEFAULT_BACKEND else [*backend, *lab]
+        return suggestions.ClusterArguments(text if files else for_read_commands, [*backend, *lab])
 
     def require_cluster(self) -> None:
         """Raise :class:`BadInput` if no cluster or lab was specified, because a verdict on an example is useless."""
         if self.unnamed:
             raise self.missing_cluster_error("no cluster specified")
+
+    def require_backend(self) -> None:
+        """Raise :class:`BadInput` without ``--backend``. A change of a temporary lab would look like a real one."""
+        if self.options.backend is None:
+            extend = suggestions.current_command_with
+            todo = (
+                f"to change your cluster: {extend('--backend', 'kube', '--context', 'NAME')}; "
+                f"to try it in a temporary lab: {extend('--backend', 'sim')}"
+            )
+            raise BadInput("missing option --backend", why="no cluster was changed", todo=todo)
 
     def missing_cluster_error(self, problem: str) -> BadInput:
         """Return an error that explains how to specify a cluster."""
@@ -224,10 +229,6 @@ class ClusterSource:
         """Return whether the source is a real cluster."""
         return self.backend in executors.CLUSTER_BACKENDS
 
-    def select_versions(self) -> Versions:
-        """Return the releases of a lab that is not modeled on input files."""
-        return selected_versions(self.options, self.releases, known_ovs=self.pinned_ovs)
-
     def spec(self) -> ClusterSpec:
         """Return the specification of the requested lab."""
         options = self.options
@@ -239,7 +240,7 @@ class ClusterSource:
         return ClusterSpec(
             members=options.members,
             spares=options.spares,
-            versions=self.select_versions(),
+            versions=selected_versions(options),
             time_scale=options.time_scale,
             begin=self.initial_faults(),
         )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 import click
 from click.core import ParameterSource
 
 from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.stated_cluster import report_other_cluster
+from harness.cli.inputs.stated_cluster import read_default_releases
 from harness.cli.output import print_message
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
@@ -36,7 +37,6 @@ def build_lab_from_source(
     """Implement :func:`build_lab_spec`, and also return the assumptions and the collection time of the input files."""
     if not source.files:
         spec = source.spec()
-        report_other_cluster(spec)
         _report_uncopied(spec)
         return cluster_spec.LabFromFiles(spec, ())
     for name in ("members", "spares"):
@@ -46,7 +46,9 @@ def build_lab_from_source(
                 why="the input files define the cluster",
                 todo="remove the option",
             )
-    cluster = cluster_spec.spec_from_files(source.files, source.options, default_ovs=source.pinned_ovs)
+    cluster = cluster_spec.spec_from_files(
+        source.files, source.options, partial(read_default_releases, context, source.recorded)
+    )
     initial_faults = cluster.spec.begin
     cluster = replace(
         cluster, spec=replace(cluster.spec, begin=tuple(dict.fromkeys((*initial_faults, *source.initial_faults()))))

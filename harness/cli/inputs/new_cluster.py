@@ -16,7 +16,6 @@ from harness import executors
 from harness.addons.pasted.collect import script
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
-from harness.cli.inputs.stated_cluster import report_other_cluster
 from harness.cli.interrupts import protect_cleanup
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
@@ -37,7 +36,6 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
     """
     assert source.backend is not None, "a lab always has a backend"
     spec = spec or source.spec()
-    report_other_cluster(spec)
     with block_signals():
         executors.import_backend(source.backend)
     try:

@@ -104,7 +104,7 @@ _backend_option = shared_option(
     "--backend",
     type=click.Choice((*executors.LAB_BACKENDS, *executors.CLUSTER_BACKENDS)),
     help="kube: your real cluster. sim, ovsdb, kind: a temporary lab. "
-    "Without this option or files, check fails, and other commands use sim.",
+    "apply requires it, and check requires it or files. Other commands default to sim.",
 )
 
 _lab_options = combine_options(
@@ -136,9 +136,9 @@ _lab_options = combine_options(
         help="Start the lab with this fault, such as wipe@NODE or node-loss@NODE. Repeatable. "
         "FAULT is a node fault, or a fault that `ovnswap explain faults` marks as only for this option.",
     ),
-    shared_option("--kubernetes", metavar="1.20", help="Kubernetes release. 1.22 and later support pod-deletion-cost."),
-    shared_option("--kube-ovn", metavar="v1.13.15", help="Kube-OVN release. Also selects the OVS that it ships."),
-    shared_option("--ovs", metavar="3.1", help="sim: the OVS release whose Raft behavior is simulated."),
+    shared_option("--kubernetes", metavar="RELEASE", help="Kubernetes release, such as 1.34."),
+    shared_option("--kube-ovn", metavar="RELEASE", help="Kube-OVN release, such as v1.15.24. Also selects its OVS."),
+    shared_option("--ovs", metavar="RELEASE", help="sim: the OVS release whose Raft behavior is simulated."),
     shared_option(
         "--time-scale",
         type=click.FloatRange(0.01, 10),

@@ -8,8 +8,9 @@ from functools import cache
 from pathlib import Path
 
 from harness.addons.gate.baselines.read_files import hash_file
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, DEFAULT_SPEC
+from harness.addons.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
 from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
+from harness.addons.gate.stated_cluster import StatedCluster, select_stated_cluster
 from harness.cli.inputs.files import display_name
 from harness.cli.inputs.paths import expand_directories
 from harness.cli.options.budget import parse_duration
@@ -199,7 +200,7 @@ class OptionResolver:
             raise BadInput(f"cluster file {options.froms[0]} not found", todo=todo)
         if not options.froms:
             return _with_default_releases(options)
-        spec = self._read_cluster(options.froms, options.cluster)
+        spec = self._read_cluster(options.froms, options.cluster, select_stated_cluster(config))
         if options.members or options.mutants:  # Another size needs other nodes, but keeps the releases.
             return replace(options, froms=(), profiles=(spec.versions,))
         return replace(options, profiles=(spec.versions,), user_cluster=spec)
@@ -225,16 +226,16 @@ def _select_base_copy(name: str, base: Path) -> str:
 
 def _with_default_releases(options: GateOptions) -> GateOptions:
     """Return ``options`` with the releases to test. The newest examined release replaces each unstated one."""
-    profiles = tuple(dict.fromkeys(selected_versions(options.cluster, profile) for profile in CURRENT_PROFILES))
+    profiles = tuple(dict.fromkeys(selected_versions(options.cluster, profile) for profile in VERSION_PROFILES))
     if options.strict:
         return replace(options, profiles=profiles)
     return replace(options, profiles=profiles[:1], other_profiles=profiles[1:])
 
 
-def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions) -> ClusterSpec:
+def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions, stated: StatedCluster) -> ClusterSpec:
     from harness.addons.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
 
-    cluster = spec_from_files(expand_directories(files), overrides)
+    cluster = spec_from_files(expand_directories(files), overrides, lambda: stated.read_spec().versions)
     print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")
     for assumption in cluster.assumptions:
         print_message(f"assumed: {assumption}")

@@ -9,7 +9,7 @@ from typing import Any, Self
 
 from harness.cluster import Versions
 from harness.cluster.logs.acceptance import Acceptance
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.cluster.version_overrides import override_versions
 
 
@@ -53,9 +53,7 @@ class ClusterOptions(OptionGroup):
     accepted: tuple[Acceptance, ...] = ()
 
 
-def selected_versions(
-    options: ClusterOptions, base_versions: Versions = EXAMPLE_VERSIONS, *, known_ovs: str = ""
-) -> Versions:
+def selected_versions(options: ClusterOptions, base_versions: Versions = TODAY, *, known_ovs: str = "") -> Versions:
     """Return ``base_versions`` with the releases from ``--kubernetes``, ``--kube-ovn`` and ``--ovs`` applied.
 
     ``--kube-ovn`` also selects the OVS that it ships, unless ``--ovs`` or ``known_ovs`` gives one.

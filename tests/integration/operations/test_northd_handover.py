@@ -9,7 +9,7 @@ import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
 from harness import Plan, scenario
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.cluster import CENTRAL, Database, nb_leader, northd_lock
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
@@ -176,7 +176,7 @@ def test_handover_is_needed_only_before_leader_stops(lab):
 @pytest.mark.sampled("northd handover", 6)
 @pytest.mark.parametrize(
     "versions",
-    [*CURRENT_PROFILES, pytest.param(V1_13_15, id="kubernetes-1.20")],
+    [*VERSION_PROFILES, pytest.param(V1_13_15, id="kubernetes-1.20")],
     ids=lambda versions: versions.kube_ovn,
 )
 @pytest.mark.parametrize("members", [3, 5])
@@ -230,7 +230,7 @@ def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, 
 
 def test_gate_pairs_each_release_with_its_own_ovs():
     branches = {"v1.13": "3.3", "v1.15": "3.5", "v1.16": "3.5", "master": "newest"}
-    for versions in CURRENT_PROFILES:
+    for versions in VERSION_PROFILES:
         assert versions.ovs.startswith(branches[versions.kube_ovn.rsplit(".", 1)[0]])
 
 

@@ -11,10 +11,10 @@ import shlex
 from contextlib import closing
 from dataclasses import replace
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from ci.searches.state import SearchCase
 from harness.cluster import Database
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.procedures.plan import load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
@@ -27,7 +27,7 @@ from tests.support.cli import ovnswap
 from tests.support.generated import procedures
 from tests.support.generated.oracle import FileOracle
 
-VERSIONS = {"example": EXAMPLE_VERSIONS, "today": V1_16_2}
+VERSIONS = {"example": V1_13_OVS_3_1, "today": V1_16_2}
 """Stored states contain these keys, so their values must not change."""
 PACES = (0.0, 7.0, 45.0, 240.0)
 MEASUREMENT_ERROR = 0.5

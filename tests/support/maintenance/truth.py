@@ -20,7 +20,7 @@ from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, Versions
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.procedures.stop.live import check_live_stop
 from harness.tape import Tape
@@ -70,7 +70,7 @@ def choose_state(seed: int) -> dict[str, Any]:
     """Return a random cluster, the events that disturb it, and the nodes to stop."""
     rng = random.Random(seed)
     members = rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5, 5))
-    versions = rng.choice((V1_16_2, EXAMPLE_VERSIONS))
+    versions = rng.choice((V1_16_2, V1_13_OVS_3_1))
     names = ClusterSpec(members=members, versions=V1_13_OVS_3_1).node_names()[:members]
     events = []
     for _ in range(rng.choice((0, 1, 1, 1, 2, 2, 3))):

@@ -20,7 +20,7 @@ from harness.cli.inputs.runbooks import SelectedRunbook, bind_to_lab
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, PlanStale
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
@@ -478,6 +478,6 @@ def test_size_options_conflict_with_from_option(option: str) -> None:
 
 def test_lab_spec_reports_assumed_software_versions() -> None:
     derived = cluster_spec.spec_from_files(PASTED, ClusterOptions())
-    assert derived.spec.versions == EXAMPLE_VERSIONS
+    assert derived.spec.versions == V1_13_OVS_3_1
     assert any(mentions(text, "v1.13.15") for text in derived.assumptions)
     assert any(mentions(text, "nb 4984", "nb d64b") for text in derived.assumptions)

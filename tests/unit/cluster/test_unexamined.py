@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.cluster.unexamined import describe_unexamined
 
 
 def test_describe_unexamined_is_empty_for_default_profiles() -> None:
-    assert describe_unexamined([*CURRENT_PROFILES, *VERSION_PROFILES]) == ""
+    assert describe_unexamined([*VERSION_PROFILES]) == ""
 
 
 def test_describe_unexamined_is_empty_if_release_is_unknown() -> None:

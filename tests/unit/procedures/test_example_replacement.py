@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_15, V1_16_2
 from examples.runbooks import replacement
 from harness import ClusterSpec, Plan, create_cluster
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
@@ -48,7 +48,7 @@ def measure(name: str, old: str, fault: str = "") -> tuple[float, ...]:
 
 @pytest.mark.parametrize("members", [1, 2, 3, *(pytest.param(size, marks=pytest.mark.slow) for size in (4, 5, 6, 7))])
 def test_example_has_guarded_steps_for_each_release_and_old_node(members):
-    for versions in (*CURRENT_PROFILES, V1_13_15) if members <= 5 else (V1_16_2,):
+    for versions in (*VERSION_PROFILES, V1_13_15) if members <= 5 else (V1_16_2,):
         spec = replace(SPEC, members=members, versions=versions)
         with closing(create_cluster("sim", spec)) as cluster:
             view = cluster.view()

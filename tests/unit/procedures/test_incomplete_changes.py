@@ -20,7 +20,7 @@ from harness import executors
 from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.forecast import Forecast
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
 from harness.procedures.plan import Plan
@@ -112,7 +112,7 @@ def run_stray_command(event: dict[str, Any], lab: LabExecutor, spec: ClusterSpec
 
 
 def build_partially_changed_cluster(state: dict[str, Any]) -> tuple[LabExecutor, PlanRequest]:
-    versions = replace(EXAMPLE_VERSIONS, kubernetes=(1, state["kubernetes_minor"]))
+    versions = replace(V1_13_OVS_3_1, kubernetes=(1, state["kubernetes_minor"]))
     spec = ClusterSpec(members=state["members"], spares=2, versions=versions)
     lab, request = executors.create("sim", spec), PlanRequest("guarded", *state["request"])
     for event in state["events"]:

@@ -12,7 +12,7 @@ from itertools import groupby
 
 import pytest
 
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.cli.commands.explain import find_explanation
 from harness.invariants import CATALOGUE, Grade
@@ -123,7 +123,7 @@ def format_faults() -> str:
 
 def format_gate_releases() -> str:
     columns = {"Kube-OVN": "--kube-ovn", "Kubernetes": "--kubernetes", "OVS": "--ovs"}
-    rows = ([profile.options()[option] for option in columns.values()] for profile in CURRENT_PROFILES[1:])
+    rows = ([profile.options()[option] for option in columns.values()] for profile in VERSION_PROFILES[1:])
     return format_table(columns, rows)
 
 

@@ -11,7 +11,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks import reader
 from harness.cluster import DATABASES
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.procedures import documented
 from harness.procedures.plan import Plan
@@ -71,7 +71,7 @@ def test_pace_adds_time_between_steps() -> None:
 
 @pytest.mark.parametrize(("release", "deletes_database"), [("v1.15.9", True), ("v1.16.1", True), ("v1.13.15", False)])
 def test_rehearsal_detects_release_that_deletes_database_after_kick(release: str, deletes_database: bool) -> None:
-    versions = replace(EXAMPLE_VERSIONS, kube_ovn=release)
+    versions = replace(V1_13_OVS_3_1, kube_ovn=release)
     case = replace(BY_NAME, spec=replace(SPEC, versions=versions), pace=15.0)
     summary = single_run.run(case, tell=True)
     assert (summary.verdict is Verdict.UNSAFE) == deletes_database
@@ -81,6 +81,6 @@ def test_rehearsal_detects_release_that_deletes_database_after_kick(release: str
 
 def test_header_files_exist_only_in_releases_that_save_them() -> None:
     for release, names in (("v1.13.15", 2), ("v1.16.2", 4)):
-        with closing(create("sim", ClusterSpec(versions=replace(EXAMPLE_VERSIONS, kube_ovn=release)))) as lab:
+        with closing(create("sim", ClusterSpec(versions=replace(V1_13_OVS_3_1, kube_ovn=release)))) as lab:
             lab.sleep(30.0)
             assert len(lab.files(OLD_NODE).databases) == names

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, cluster_variants, old_files_variants
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES, cluster_variants, old_files_variants
 from harness.cluster import health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -22,7 +22,7 @@ from harness.rehearsal.single_run import Verdict
 
 @pytest.mark.slow
 def test_add_on_cluster_with_old_files_passes_only_if_it_clears_them() -> None:
-    (variant,) = old_files_variants("add", cluster_variants("add", profiles=CURRENT_PROFILES))
+    (variant,) = old_files_variants("add", cluster_variants("add", profiles=VERSION_PROFILES))
     spare = variant.node_with_old_files
     case = Case(PlanRequest("guarded", "add", spare), variant.spec)
     with closing(open_lab(case)) as lab:

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
@@ -20,6 +20,6 @@ FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
     ("verb", "node", "damaged"), [("repair", FIRST, (FIRST,)), ("recover", "", (SECOND, THIRD))], ids=["one", "two"]
 )
 def test_procedure_completes_while_damaged_pods_keep_restarting(verb: str, node: str, damaged: tuple[str, ...]) -> None:
-    versions = replace(EXAMPLE_VERSIONS, kube_ovn="v1.14.20")
+    versions = replace(V1_13_OVS_3_1, kube_ovn="v1.14.20")
     spec = ClusterSpec(versions=versions, begin=tuple(("nb-damaged", name) for name in damaged))
     assert single_run.run(Case(PlanRequest("guarded", verb, node), spec)).verdict is Verdict.DONE

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.config import MAX_CONFIG_BYTES, Statement, find_config, load_config
 from harness.cli.commands import gate
 from harness.errors import BadInput, ExitCode
@@ -95,14 +95,14 @@ def test_search_for_configuration_stays_in_repository(project):
     assert (find_config(project / "ops"), find_config(project / "other")) == (project / "ovnswap.toml", None)
 
 
-@pytest.mark.parametrize(("options", "deciding"), [((), 1), (("--strict",), len(CURRENT_PROFILES))])
+@pytest.mark.parametrize(("options", "deciding"), [((), 1), (("--strict",), len(VERSION_PROFILES))])
 def test_without_statement_current_release_decides_whatever_file_mentions(project, load_jobs, options, deciding):
     (project / "ovnswap.toml").unlink()
     (project / "ops" / "restart.sh").write_text(f"{SCRIPT}# Written for Kube-OVN v1.12.28.\n")
     (job,) = load_jobs("ops/restart.sh", *options)
     assert (job.options.profiles, job.options.other_profiles) == (
-        CURRENT_PROFILES[:deciding],
-        CURRENT_PROFILES[deciding:],
+        VERSION_PROFILES[:deciding],
+        VERSION_PROFILES[deciding:],
     )
 
 

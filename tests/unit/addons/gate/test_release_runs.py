@@ -8,7 +8,7 @@ import pytest
 
 from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
 from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.cluster_matrix import CURRENT_PROFILES, VERSION_PROFILES
+from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings, StageRunner
 from harness.addons.gate.report.text import format_gate_report, gate_data
 from harness.addons.gate.result import FAILED, PASSED
@@ -21,10 +21,10 @@ from tests.support.gate import exported, succeed
 from tests.support.messages import mentions
 
 (SUBJECT,) = built_in_subjects("guarded:remove", (3,))
-RELEASES = [profile.kube_ovn for profile in CURRENT_PROFILES]
+RELEASES = [profile.kube_ovn for profile in VERSION_PROFILES]
 
 
-def run_gate(failing_release="", *, profiles=CURRENT_PROFILES, subject=SUBJECT, **settings):
+def run_gate(failing_release="", *, profiles=VERSION_PROFILES, subject=SUBJECT, **settings):
     """Gate ``subject`` on ``profiles``. The other default releases get one run each."""
     cases = []
 
@@ -35,7 +35,7 @@ def run_gate(failing_release="", *, profiles=CURRENT_PROFILES, subject=SUBJECT, 
         return succeed(case)
 
     variants, _ = select_applicable_clusters(subject, profiles)
-    others = [subject.case(replace(variants[0], versions=other)) for other in CURRENT_PROFILES[len(profiles) :]]
+    others = [subject.case(replace(variants[0], versions=other)) for other in VERSION_PROFILES[len(profiles) :]]
     stages = build_plan_stages(subject, variants)
     runner = StageRunner(stages[:-1], GateSettings(budget=None, runs=1, **settings), lambda *_: None, 0.0)
     runner.run_cases(lambda started: map(simulate, started), others)
@@ -47,7 +47,7 @@ def list_releases(cases):
 
 
 @pytest.mark.parametrize("shard", [Shard(), Shard(2, 3)], ids=str)
-@pytest.mark.parametrize("profiles", [CURRENT_PROFILES, CURRENT_PROFILES[:1]], ids=["strict", "default"])
+@pytest.mark.parametrize("profiles", [VERSION_PROFILES, VERSION_PROFILES[:1]], ids=["strict", "default"])
 def test_each_release_runs_before_first_fault(shard, profiles):
     cases, result = run_gate(profiles=profiles, selection=CaseSelection(shard=shard))
     assert list_releases(takewhile(lambda case: not case.hits, cases)) == RELEASES
@@ -63,7 +63,7 @@ def test_failure_on_deciding_release_ends_gate_after_other_releases(failing_rele
 
 
 def test_failure_on_other_release_is_warning_that_names_all_its_releases():
-    cases, result = run_gate("v1.15.9", profiles=CURRENT_PROFILES[:1])
+    cases, result = run_gate("v1.15.9", profiles=VERSION_PROFILES[:1])
     assert result.verdict == PASSED
     assert list_releases(case for case in cases if case.hits) == RELEASES[:1]
     (warning,) = gate_data([result])["subjects"][0]["warnings"]
@@ -74,7 +74,7 @@ def test_failure_on_other_release_is_warning_that_names_all_its_releases():
 
 
 def test_run_on_other_release_differs_only_in_releases():
-    cases, result = run_gate(profiles=CURRENT_PROFILES[:1])
+    cases, result = run_gate(profiles=VERSION_PROFILES[:1])
     others = [run.summary.case for run in result.other_releases]
     assert [replace(case, spec=cases[0].spec) for case in others] == [cases[0]] * 4
     assert not gate_data([result])["subjects"][0]["warnings"]
@@ -83,7 +83,7 @@ def test_run_on_other_release_differs_only_in_releases():
 @pytest.mark.parametrize(("release", "is_reported"), [("v1.16.2", False), ("v1.16.40", True)])
 @pytest.mark.parametrize("has_failed", [False, True])
 def test_verdict_names_tested_cluster_and_warns_if_release_is_unexamined(release, is_reported, has_failed):
-    profile = replace(CURRENT_PROFILES[0], kube_ovn=release)
+    profile = replace(VERSION_PROFILES[0], kube_ovn=release)
     _, result = run_gate(release if has_failed else "", profiles=(profile,))
     lines = format_gate_report([result], details=False)
     assert mentions(next(line for line in lines if line.startswith("tested:")), "3 members", release, "1.36")
@@ -92,7 +92,7 @@ def test_verdict_names_tested_cluster_and_warns_if_release_is_unexamined(release
 
 def test_each_hazard_of_replacement_runs_before_first_fault():
     (subject,) = built_in_subjects("guarded:replace", (3,))
-    cases, _ = run_gate(profiles=CURRENT_PROFILES[:1], subject=subject)
+    cases, _ = run_gate(profiles=VERSION_PROFILES[:1], subject=subject)
     early = list(takewhile(lambda case: not case.hits, cases))
     spare = early[0].wanted.spare
     assert {case.spec.begin for case in early} == {(), (("old-files", spare),), (("leads", spare),)}
@@ -109,12 +109,12 @@ def test_exported_runbook_gets_every_release_with_matching_kubernetes():
 
 
 def test_default_releases_meet_kube_version_of_charts():
-    assert min(profile.kubernetes for profile in CURRENT_PROFILES) >= (1, 29)
+    assert min(profile.kubernetes for profile in VERSION_PROFILES) >= (1, 29)
 
 
 @pytest.mark.parametrize(("stated", "expected"), [(None, (1, 20)), ((1, 31), (1, 31))])
 def test_runbook_without_deletion_costs_gets_old_kubernetes_unless_stated(stated, expected):
     (subject,) = subjects_from_file(exported(), "plan.md")
-    profiles = [replace(profile, kubernetes=stated or profile.kubernetes) for profile in CURRENT_PROFILES]
+    profiles = [replace(profile, kubernetes=stated or profile.kubernetes) for profile in VERSION_PROFILES]
     (deciding,) = select_export_profiles(subject, profiles[:1], list_candidate_profiles(profiles))
     assert deciding.kubernetes == expected

@@ -11,7 +11,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.lint import NOTE, lint
 from harness.addons.runbooks.reader import read_runbook
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import RELEASES
@@ -27,7 +27,7 @@ EXPORTS = sorted(RELEASED_DIR.glob("*/plan.md"))
 
 
 def find_noted_lines(path: Path) -> list[int]:
-    result = ovnswap("lint", str(path), "-o", "json", "--kube-ovn", EXAMPLE_VERSIONS.kube_ovn)
+    result = ovnswap("lint", str(path), "-o", "json", "--kube-ovn", V1_13_OVS_3_1.kube_ovn)
     findings = [finding for finding in json.loads(result.stdout)["findings"] if finding["rule"] == RULE]
     assert {finding["level"] for finding in findings} <= {NOTE}
     return [finding["line"] for finding in findings]

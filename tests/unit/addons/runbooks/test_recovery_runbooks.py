@@ -10,7 +10,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
-from harness.cluster.spec import EXAMPLE_VERSIONS, TODAY, ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions
@@ -19,7 +19,7 @@ K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
 FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 STOP = [f"{K} scale deploy/ovn-central --replicas=0", f"{K} wait pod -l app=ovn-central --for=delete --timeout=90s"]
 START = [f"{K} scale deploy/ovn-central --replicas=3", f"{K} rollout status deploy/ovn-central --timeout=600s"]
-OLD_RELEASE = ("--kube-ovn", EXAMPLE_VERSIONS.kube_ovn)
+OLD_RELEASE = ("--kube-ovn", V1_13_OVS_3_1.kube_ovn)
 
 
 def build_recovery(
@@ -119,7 +119,7 @@ def test_lint_without_release_fails_script_that_needs_old_release(tmp_path: Path
     lines.insert(4, f"for node in {SECOND} {THIRD}; do {K} exec {pod} -- {command}; done")
     path = write(tmp_path, ["sleep 10", *lines])
     code, report = lint(path, *OLD_RELEASE)
-    assert (code, report["kubeOvnReleases"]) == (ExitCode.OK, [EXAMPLE_VERSIONS.kube_ovn])
+    assert (code, report["kubeOvnReleases"]) == (ExitCode.OK, [V1_13_OVS_3_1.kube_ovn])
     code, report = lint(path)
     assert (code, list_findings(report)) == (ExitCode.FAILED, [("WILL-FAIL", 6)])
 
@@ -131,5 +131,5 @@ def test_clean_report_names_releases(tmp_path: Path) -> None:
     ]
     result = ovnswap("lint", str(write(tmp_path, lines)))
     assert result.exit_code == ExitCode.OK, result.output
-    assert mentions(result.stdout, EXAMPLE_VERSIONS.kube_ovn)
+    assert mentions(result.stdout, V1_13_OVS_3_1.kube_ovn)
     assert mentions(result.stdout, TODAY.kube_ovn)

@@ -10,14 +10,14 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
 from harness.addons.runbooks.unreached import find_changing_commands
-from harness.cluster.spec import EXAMPLE_VERSIONS, ClusterSpec
+from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB
 
 K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
 FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
-OLD_RELEASE = ("--kube-ovn", EXAMPLE_VERSIONS.kube_ovn)
+OLD_RELEASE = ("--kube-ovn", V1_13_OVS_3_1.kube_ovn)
 needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 
 
