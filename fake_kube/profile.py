@@ -209,9 +209,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         agents_see_databases=not since(14),
         sets_version_compatibility=since(12, 5),
         rejects_unclustered_file=has_pre_start and not since(11, 5),
-        # The real v1.13 keeps an unreadable file. The model deviates on purpose, because released scenarios run on
-        # v1.13.15 and expect the file to be replaced.
-        replaces_unreadable_file=since(15, branches={14: 25}) or version[1] == 13,
+        replaces_unreadable_file=since(15, branches={14: 25}),
         bootstrap_writes=("nb", "sb") if writes_connection_rows or since(12, 1) else ("nb",),
         bootstrap_writes_with_tls=("nb", "sb") if writes_connection_rows else ("nb",),
         passes_tls_keys=since(12, 20) or not since(12, 5),
