@@ -202,7 +202,7 @@ nightly_first_round() {
   done
 }
 
-# REHEARSAL_FAULTS selects fault types, for a quick test of this part. By default, the rehearsals inject all of them.
+# REHEARSAL_FAULTS selects fault types, for a quick test of this part. The receipts are then incomplete and not checked.
 nightly_rehearsals() {
   local node=kube-ovn-control-plane lab
   # By default, the lab of `check` has older releases than that of `rehearse`.
@@ -214,15 +214,13 @@ nightly_rehearsals() {
 }
 
 rehearse_and_check() { # rehearse_and_check VERB ARGUMENT...
-  local report=$REPORTS/rehearsal-$1 selection=() coverage=(--at-least all)
+  local report=$REPORTS/rehearsal-$1
   if [ -n "${REHEARSAL_FAULTS:-}" ]; then
-    selection=(--faults "$REHEARSAL_FAULTS")
-    coverage=() # --at-least rejects a receipt that lacks a fault type.
+    stage "sample rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --faults "$REHEARSAL_FAULTS" --report "$report"
+    return
   fi
-  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --at-least all --report "$report" \
-    ${selection[@]+"${selection[@]}"} || return 0
-  stage "receipt of $1" .venv/bin/ovnswap check "$@" --require-rehearsal "$report/receipt.json" \
-    ${coverage[@]+"${coverage[@]}"}
+  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --at-least all --report "$report" || return 0
+  stage "receipt of $1" .venv/bin/ovnswap check "$@" --require-rehearsal "$report/receipt.json" --at-least all
 }
 
 # The gate uses every core and has a timeout, so these tests run one at a time.

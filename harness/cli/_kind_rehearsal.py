@@ -23,7 +23,7 @@ from harness.errors import BadInput, ExitCode
 from harness.executors.kind import host, installation, lab_script, lifecycle
 from harness.executors.kind.faults import SUPPORTED_FAULTS
 from harness.executors.kind.lab_script import MAX_NODES
-from harness.rehearsal import campaign
+from harness.rehearsal import campaign, receipt
 from harness.rehearsal.campaign import RehearsalRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.comparison import binding, runs, selection
@@ -51,8 +51,8 @@ UNSUPPORTED_INITIAL_FAULTS = ("node-deleted", "new-address", "retried-write", OL
 """The initial faults that only work with the simulated Kubernetes."""
 
 EXIT_CODES = {
-    comparison_report.PASSED: ExitCode.OK,
-    comparison_report.FAILED: ExitCode.FAILED,
+    receipt.INCOMPLETE: ExitCode.OK,
+    receipt.FAILED: ExitCode.FAILED,
     comparison_report.INCONCLUSIVE: ExitCode.INCONCLUSIVE,
 }
 

@@ -18,11 +18,13 @@ from harness.cli.output import (
     print_message,
     progress_console,
     status_line,
+    write,
     write_atomically,
     write_with_fallback,
 )
 from harness.cluster.recording import MarkKind, Recording
 from harness.errors import BadInput, ExitCode
+from harness.operations.replan import rehearsal_advice
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
 from harness.rehearsal import campaign, dask_workers, receipt, single_run
@@ -56,7 +58,6 @@ from harness.util.signals import Halted, allow_interruption, stop_on_signals
 
 CHART_BUDGET_FRACTION = 0.97
 """The fraction of the time budget after which no more charts are generated for the report."""
-EXIT_CODES = {"passed": ExitCode.OK, "failed": ExitCode.FAILED, "nothing": ExitCode.INCONCLUSIVE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,30 +115,40 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
                 print_message(line)
             rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
         stop.set_deadline(request.deadline(CHART_BUDGET_FRACTION))
-        coverage = receipt.coverage_extent(len(rehearsal.tally.tried), rehearsal.cells, rehearsal.stopped)
-        code = (
-            ExitCode.INTERRUPTED
-            if stop.signal_received
-            else apply_min_coverage(EXIT_CODES[rehearsal.verdict], coverage, options.at_least)
-        )
-        if code is ExitCode.OK and coverage == receipt.LESS:
-            print_message(
-                "note: the exit code is 0 because no run failed; with --at-least first-round, this result exits with 7"
-            )
+        code = ExitCode.INTERRUPTED if stop.signal_received else _select_exit_code(rehearsal, options.at_least)
         if options.form == "json":
             write_with_fallback(json_data.dump(rehearsal_data(rehearsal)), options.path)
         else:
             text = "\n".join(rehearsal_lines(rehearsal, details=options.details))
-            # A short pass already has a fixed width.
-            write_with_fallback(text, options.path, folds=options.details or rehearsal.verdict != "passed")
+            # A short result without a failure already has a fixed width.
+            write_with_fallback(text, options.path, folds=options.details or rehearsal.verdict == receipt.FAILED)
         try:
             _write_reports(rehearsal, options.report, fault_free, baseline, origin)
         except BadInput as error:
-            # The rehearsal passed, but its receipt was not saved. Fail, so that a script that needs the file stops.
+            # No run failed, but the receipt was not saved. Fail, so that a script that needs the file stops.
             if code is ExitCode.OK:
                 raise
             print_message(f"note: {error.seen}")
     return code
+
+
+def _select_exit_code(rehearsal: Rehearsal, min_coverage: str | None) -> ExitCode:
+    if rehearsal.verdict == receipt.FAILED:
+        return ExitCode.FAILED
+    if not rehearsal.tally.effective_runs:
+        return ExitCode.INCONCLUSIVE
+    return apply_min_coverage(ExitCode.OK, rehearsal.coverage_level, min_coverage, is_cut_short=rehearsal.is_cut_short)
+
+
+def report_receipt(loaded: receipt.Receipt, min_coverage: str | None) -> ExitCode:
+    """Implement ``--check``: print whether a receipt is sufficient, and return the exit code."""
+    if reason := loaded.insufficiency_reason(min_coverage):
+        result = receipt.FAILED if loaded.verdict == receipt.FAILED else "rejected"
+        write(f"{result}: {receipt.describe_coverage(loaded)}", None)
+        print_message(f"ovnswap: the receipt is not sufficient: {reason} -> {rehearsal_advice(loaded)}")
+        return ExitCode.FAILED
+    write(receipt.summarize(loaded), None)
+    return ExitCode.OK
 
 
 class LiveEvents(RunRecorder):

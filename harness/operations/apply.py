@@ -288,7 +288,7 @@ class LockedCluster:
             view, plan, files = self._plan_with_retries(request, saved_plan, timeout, has_started)
             check_own_node(plan, find_own_node(in_cluster=self.executor.api.connection.context == IN_CLUSTER))
             if self._settings.rehearsal is not None:
-                require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt, notify=notify)
+                require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt)
             check_release(plan, view)
             has_consent = self._has_consent(request)
             allow_commands(self.executor, plan, notify, has_consent=has_consent, has_started=has_started)

@@ -94,18 +94,11 @@ def read_receipt_file(path: Path) -> str:
 
 
 def require_rehearsal(
-    plan: Plan,
-    path: Path,
-    min_coverage: str = receipt.ALL,
-    *,
-    every_fault: bool = False,
-    read: Callable[[Path], str],
-    notify: Callable[[str], None],
+    plan: Plan, path: Path, min_coverage: str | None = None, *, read: Callable[[Path], str]
 ) -> receipt.Receipt:
     """Load the result file (receipt) of ``ovnswap rehearse`` from ``path``, and check that ``plan`` passed.
 
-    ``min_coverage`` is the required coverage level. With ``every_fault``, all fault types must have been selected.
-    Otherwise, omitted fault types only cause a warning.
+    ``min_coverage`` is the value of ``--at-least``.
 
     Raises :class:`BadInput` if the receipt is for another plan, and :class:`Refused` if the rehearsal did not pass or
     covered too little.
@@ -113,20 +106,20 @@ def require_rehearsal(
     with parsing_file(str(path)):
         loaded = receipt.load(read(path), str(path))
         receipt.check_matches_plan(loaded, plan)
-    if why := loaded.insufficiency_reason(min_coverage, every_fault=every_fault):
+    if why := loaded.insufficiency_reason(min_coverage):
         raise Refused(
             f"the receipt is rejected: it covers {receipt.describe_coverage(loaded)}",
             why=why,
             todo=rehearsal_advice(loaded),
         )
-    if warning := receipt.omitted_faults_warning(loaded):
-        notify(f"warning: {warning}")
     return loaded
 
 
 def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
     """Return advice on how to repeat a rehearsal that was insufficient, naming the limiting options to omit."""
     limits = ["--time-budget", "--runs"] if rehearsal_receipt.incomplete_reason else []
-    if not set(rehearsal_receipt.required_faults) <= set(rehearsal_receipt.faults):
+    if not set(rehearsal_receipt.default_faults) <= set(rehearsal_receipt.faults):
         limits.append("--faults")
+    if rehearsal_receipt.fields.get("faultPlans") == "covering pairs":
+        limits.append("--pairs")
     return receipt.REHEARSE_AGAIN + (f", and without {' or '.join(limits)}" if limits else "")

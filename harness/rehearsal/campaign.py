@@ -142,6 +142,7 @@ class Rehearsal:
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
         idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
+        is_cut_short: Whether less was tested than the user selected, for example because the time budget ran out.
     """
 
     case: Case
@@ -166,10 +167,7 @@ class Rehearsal:
     command_step_count: int = 0
     idle_stall: Stall | None = None
     step_titles: Mapping[int, str] = field(default_factory=dict)
-
-    @property
-    def complete(self) -> bool:
-        return not self.stopped
+    is_cut_short: bool = False
 
     @property
     def untested_steps(self) -> list[int]:
@@ -182,8 +180,13 @@ class Rehearsal:
 
     @property
     def verdict(self) -> str:
-        """Return ``passed``, ``failed``, or ``nothing`` if too little was tested to decide."""
-        return receipt.verdict(self.tally, self.again, self.stopped, self.cells)
+        """Return ``failed``, ``passed`` after every run of every fault type, or else ``incomplete``."""
+        return receipt.decide_verdict(self.tally, self.again, self.stopped, faults=self.troubles, pairs=self.pairs)
+
+    @property
+    def coverage_level(self) -> str:
+        """Return the coverage of the selected fault types, as one of :data:`receipt.COVERAGE_LEVELS`."""
+        return receipt.classify_coverage(self.tally, self.cells, self.stopped)
 
 
 ProgressCallback = Callable[[RehearsalTally, float], None]
@@ -217,6 +220,7 @@ class RehearsalRequest:
         schedules: How many random variations of delays and event order to try for each set of faults.
         pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIR_STRATEGIES`, or "" for single faults.
         pool: A ``concurrent.futures`` executor, such as Dask's, that runs the cases instead of local worker processes.
+        omission: A description of what the user asked to test but the lab cannot run, or "".
     """
 
     case: Case
@@ -234,6 +238,7 @@ class RehearsalRequest:
     started_at: float = field(default_factory=time.monotonic)
     """The start time of the command on the monotonic clock. The time budget is measured from it."""
     pool: Executor | None = None
+    omission: str = ""
 
     def deadline(self, share: float) -> float | None:
         """Return the monotonic time at which fraction ``share`` of the budget is spent, or None without a budget."""
@@ -504,6 +509,8 @@ def run_rehearsal(
     stop.set_deadline(request.deadline(RUNS_END_FRACTION))
     classifier = _Classifier(request.backend, stop)
     stopped = _run_cases(request, cases.limit(request.runs), tally, sample, classifier, stop, listener)
+    stopped = stopped or request.omission
+    is_cut_short = bool(stopped)
     if not stopped and request.runs and request.runs < cases.total:
         stopped = f"--runs {request.runs}"
     idle_stall = _compare_with_idle_cluster(request, tally)
@@ -539,6 +546,7 @@ def run_rehearsal(
         fault_free_stall=cases.fault_free_stall,
         command_step_count=cases.command_step_count,
         idle_stall=idle_stall,
+        is_cut_short=is_cut_short,
     )
 
 

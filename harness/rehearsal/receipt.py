@@ -6,11 +6,12 @@ import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from enum import Enum, auto
-from typing import Any
+from typing import Any, TypeGuard
 
 from harness import __version__
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.migrations.receipts import migrate_receipt
 from harness.procedures.plan import Plan
 from harness.rehearsal.case import Case
 from harness.rehearsal.determinism import DeterminismCheck
@@ -20,9 +21,10 @@ from harness.rehearsal.statistics import RehearsalTally
 from harness.util.tagged_text import has_tag, tag
 
 RECEIPT_KIND = "RehearsalReceipt"
-FORMAT_VERSION = 2
+FORMAT_VERSION = 3
 """The receipt format version. Increment it when the meaning of a field changes."""
-INCOMPLETE = "incomplete"
+PASSED, FAILED, INCOMPLETE = "passed", "failed", "incomplete"
+"""The verdicts of a rehearsal. See :func:`decide_verdict`."""
 REHEARSE_AGAIN = "rehearse the plan again with --report DIR"
 
 LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
@@ -32,16 +34,6 @@ LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
 ``all`` means that every planned run was completed.
 """
 COVERAGE_LEVELS = (LESS, FIRST_ROUND, ALL)
-COVERAGE_DESCRIPTIONS = {FIRST_ROUND: "each fault type at each step", ALL: "all runs"}
-
-_FAULTS_OF_0_1 = (
-    *("crash", "stop", "restart", "node-loss", "partition", "one-way", "nb-only", "sb-only", "bridge", "delay", "loss"),
-    *("reorder", "pause", "slow-start", "says-ready", "says-unready", "wipe", "stale-disk", "lost-fsync", "disk-full"),
-    *("slow-disk", "operator-dies", "operator-pauses", "lost-answer", "lost-exec", "stale-view", "second-operator"),
-    *("other-operator", "auto-kick", "reset", "helm", "reinstall"),
-)
-_FAULTS_SINCE_0_2 = ("template", "foreign-pause", "foreign-resume", "lost-lock", "slow-answers", "clock")
-"""The default faults of the releases whose receipts do not list them. Do not extend these lists."""
 
 
 def coverage_extent(tested_count: int, fault_step_combinations: int, stopped: str) -> str:
@@ -57,14 +49,16 @@ def coverage_extent(tested_count: int, fault_step_combinations: int, stopped: st
 class Receipt:
     """A parsed rehearsal receipt, which records the rehearsed plan, the faults and the verdict.
 
-    ``digest`` identifies the plan, ``faults`` lists the selected faults, and ``coverage_level`` is one of
-    :data:`COVERAGE_LEVELS`. ``source`` is where the receipt was read from, and ``fields`` holds its complete content.
+    ``digest`` identifies the plan, and ``coverage_level`` is one of :data:`COVERAGE_LEVELS`. ``faults`` lists the
+    selected fault types, and ``default_faults`` those that the release which wrote the receipt selects by default.
+    ``source`` is where the receipt was read from, and ``fields`` holds its complete content.
     """
 
     digest: str
     verdict: str
     incomplete_reason: str
     faults: tuple[str, ...]
+    default_faults: tuple[str, ...]
     coverage_level: str
     source: str
     fields: Mapping[str, Any]
@@ -74,26 +68,24 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
-    @property
-    def required_faults(self) -> tuple[str, ...]:
-        """Return the default fault types of the release that wrote the receipt."""
-        recorded = self.fields.get("defaultFaults")
-        if not isinstance(recorded, list):
-            recorded = [*_FAULTS_OF_0_1, *(_FAULTS_SINCE_0_2 if self.fields.get("ovnswap") != "0.1.0" else ())]
-        return tuple(name for name in FAULTS if name in recorded)
+    def insufficiency_reason(self, min_coverage: str | None = None, *, every_fault: bool = True) -> str:
+        """Return why this receipt is not sufficient, or "" if it is.
 
-    def insufficiency_reason(self, min_coverage: str = ALL, *, every_fault: bool = False) -> str:
-        """Return why this receipt is not sufficient, or "" if the rehearsal passed with the required coverage.
-
-        ``min_coverage`` is the minimum coverage, one of :data:`COVERAGE_LEVELS`. With ``every_fault``, the rehearsal
-        must also have selected all fault types that its release had.
+        The rehearsal must have passed with every current fault type. Only the ``min_coverage`` :data:`FIRST_ROUND`
+        accepts less: the first round of all fault types of the receipt's release.
         """
-        if self.verdict != "passed":
-            return "the rehearsal did not pass" if self.verdict == "failed" else "the rehearsal is incomplete"
-        if COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(min_coverage):
-            return f"the rehearsal did not cover {COVERAGE_DESCRIPTIONS[min_coverage]} ({self.incomplete_reason})"
-        if every_fault and not set(self.required_faults) <= set(self.faults):
-            return f"--at-least {min_coverage} requires all {len(self.required_faults)} fault types"
+        if self.verdict == FAILED:
+            return "the rehearsal failed"
+        if not set(self.default_faults) <= set(self.faults):
+            return "the rehearsal omitted fault types"
+        if self.coverage_level == LESS:
+            return "the rehearsal did not test each fault type at each step"
+        if min_coverage == FIRST_ROUND:
+            return ""
+        if self.verdict != PASSED or self.coverage_level != ALL:
+            return "the rehearsal is incomplete"
+        if self.omitted_faults:
+            return f"the receipt predates the fault types {', '.join(self.omitted_faults)}"
         return ""
 
 
@@ -122,7 +114,8 @@ def build_receipt(
         determinism: The result of the determinism check.
     """
     determinism = determinism if determinism is not None else DeterminismCheck()
-    request, result = case.wanted, verdict(tally, determinism, stopped, fault_step_combinations)
+    request = case.wanted
+    verdict = decide_verdict(tally, determinism, stopped, faults=faults, pairs=pairs)
     return {
         "kind": RECEIPT_KIND,
         "format": FORMAT_VERSION,
@@ -145,10 +138,10 @@ def build_receipt(
         "runsThereAre": total,
         "coverage": {"cellsTried": len(tally.tried), "cells": fault_step_combinations},
         "partial": stopped or None,
-        "outcome": classify_outcome(result, is_stopped=bool(stopped), faults=faults),
-        "verdict": result,
-        "tried": coverage_extent(len(tally.tried), fault_step_combinations, stopped),
-        "ends": {verdict.value: tally.verdicts[verdict] for verdict in Verdict},
+        "outcome": verdict,
+        "verdict": verdict,
+        "tried": classify_coverage(tally, fault_step_combinations, stopped),
+        "ends": {end.value: tally.verdicts[end] for end in Verdict},
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
         "worst": worst_metrics_data(tally),
     }
@@ -167,30 +160,26 @@ def is_interrupted(stop_reason: str) -> bool:
     return has_tag(stop_reason, _StopCause.INTERRUPT)
 
 
-def verdict(
-    tally: RehearsalTally, determinism: DeterminismCheck, stopped: str, fault_step_combinations: int = 0
+def decide_verdict(
+    tally: RehearsalTally, determinism: DeterminismCheck, stopped: str, *, faults: Collection[str], pairs: str
 ) -> str:
-    """Return the verdict of a rehearsal.
+    """Return :data:`FAILED`, :data:`INCOMPLETE` or :data:`PASSED`.
 
-    It is ``failed`` if any run failed or was nondeterministic. It is ``nothing`` if no fault had an effect, or if the
-    user interrupted it before every fault type was tried at every step. Otherwise it is ``passed``.
+    A rehearsal fails if any run failed or was nondeterministic. It passes only after every run of every fault type.
     """
     if tally.failed_runs or determinism.differing:
-        return "failed"
-    is_too_short = (
-        is_interrupted(stopped) and coverage_extent(len(tally.tried), fault_step_combinations, stopped) == LESS
-    )
-    return "passed" if tally.effective_runs and not is_too_short else "nothing"
+        return FAILED
+    is_sample = pairs == "covering" or not FAULTS.keys() <= set(faults)
+    if stopped or is_sample or not tally.effective_runs:
+        return INCOMPLETE
+    return PASSED
 
 
-def classify_outcome(result: str, *, is_stopped: bool, faults: Collection[str]) -> str:
-    """Return ``failed``, ``incomplete`` or ``passed`` for a rehearsal whose :func:`verdict` is ``result``.
-
-    That verdict is also ``passed`` after only some of the runs, because released readers reject any new value.
-    """
-    if result == "failed":
-        return result
-    return "passed" if result == "passed" and not is_stopped and FAULTS.keys() <= set(faults) else INCOMPLETE
+def classify_coverage(tally: RehearsalTally, fault_step_combinations: int, stopped: str) -> str:
+    """Return the coverage level of a rehearsal. If no fault had an effect, the rehearsal has covered nothing."""
+    if not tally.effective_runs:
+        return LESS
+    return coverage_extent(len(tally.tried), fault_step_combinations, stopped)
 
 
 def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:
@@ -243,34 +232,38 @@ def load(text: str, source: str) -> Receipt:
         data = None
     if not isinstance(data, dict) or data.get("kind") != RECEIPT_KIND:
         raise BadInput(f"{source} is not a rehearsal receipt", todo=REHEARSE_AGAIN)
+    data = migrate_receipt(data)
     if data.get("format") != FORMAT_VERSION:
         raise BadInput(
             f"{source} has format version {data.get('format')!r}, expected {FORMAT_VERSION}", todo=REHEARSE_AGAIN
         )
     digest, verdict, partial = data.get("planDigest"), data.get("verdict"), data.get("partial")
-    is_known_verdict = verdict in ("passed", "failed", "nothing")
-    faults = data.get("faults")
+    is_known_verdict = verdict in (PASSED, FAILED, INCOMPLETE)
+    faults, default_faults, coverage_level = data.get("faults"), data.get("defaultFaults"), data.get("tried")
     if not isinstance(digest, str) or not is_known_verdict or not (partial is None or isinstance(partial, str)):
         raise BadInput(
             f"{source} is an invalid receipt: planDigest, verdict or partial is malformed", todo=REHEARSE_AGAIN
         )
-    if not isinstance(faults, list) or not all(isinstance(name, str) for name in faults):
+    if not _is_name_list(faults) or not _is_name_list(default_faults):
         raise BadInput(
             f"{source} is an invalid receipt: the list of faults is missing or malformed", todo=REHEARSE_AGAIN
         )
-    tried, cells = _read_cell_counts(data.get("coverage"))
-    extent = coverage_extent(tried, cells, partial or "")
-    return Receipt(digest, str(verdict), partial or "", tuple(faults), extent, source, data)
+    if coverage_level not in COVERAGE_LEVELS:
+        raise BadInput(f"{source} is an invalid receipt: tried is missing or malformed", todo=REHEARSE_AGAIN)
+    return Receipt(
+        digest=digest,
+        verdict=str(verdict),
+        incomplete_reason=partial or "",
+        faults=tuple(faults),
+        default_faults=tuple(default_faults),
+        coverage_level=str(coverage_level),
+        source=source,
+        fields=data,
+    )
 
 
-def _read_cell_counts(coverage: object) -> tuple[int, int]:
-    """Return the numbers of tried cells and of all cells, or zeros if ``coverage`` is missing or malformed."""
-    if not isinstance(coverage, dict):
-        return 0, 0
-    tried, cells = coverage.get("cellsTried"), coverage.get("cells")
-    if isinstance(tried, int) and isinstance(cells, int):
-        return tried, cells
-    return 0, 0
+def _is_name_list(value: object) -> TypeGuard[list[str]]:
+    return isinstance(value, list) and all(isinstance(name, str) for name in value)
 
 
 def describe_coverage(receipt: Receipt) -> str:
@@ -299,11 +292,7 @@ def omitted_faults_warning(receipt: Receipt) -> str:
     """Return a warning that the rehearsal in ``receipt`` omitted some fault types, or "" if it omitted none."""
     if not receipt.omitted_faults:
         return ""
-    if set(receipt.required_faults) <= set(receipt.faults):
-        problem = f"the receipt predates the fault types {', '.join(receipt.omitted_faults)}"
-        return f"{problem} (the plan was not tested against them) -> rehearse it again with this release"
-    problem = f"the receipt omits {len(receipt.omitted_faults)} of {len(FAULTS)} fault types"
-    return f"{problem} (the plan was not tested against them) -> rehearse it without --faults"
+    return f"the receipt predates the fault types {', '.join(receipt.omitted_faults)}"
 
 
 def check_matches_plan(receipt: Receipt, plan: Plan) -> None:

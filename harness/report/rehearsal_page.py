@@ -20,7 +20,6 @@ from harness.procedures.steps import Step
 from harness.rehearsal import single_run
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.receipt import classify_outcome
 from harness.rehearsal.single_run import RunSummary
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.rehearsal_parts.change import build_plan_section, build_rollback_section
@@ -79,8 +78,8 @@ def rehearsal_page(
     worst = find_worst_failure(rehearsal)
     return Page(
         title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
-        verdict=_page_verdict(rehearsal),
-        summary=short_verdict_line(rehearsal).removeprefix("verdict: "),
+        verdict=rehearsal.verdict,
+        summary=short_verdict_line(rehearsal).removeprefix("verdict: ").removeprefix(f"{rehearsal.verdict}: "),
         conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),
         replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
         facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
@@ -97,10 +96,6 @@ def rehearsal_page(
             build_faults_section(rehearsal),
         ),
     )
-
-
-def _page_verdict(rehearsal: Rehearsal) -> str:
-    return classify_outcome(rehearsal.verdict, is_stopped=not rehearsal.complete, faults=rehearsal.troubles)
 
 
 def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -> Iterator[tuple[str, str]]:

@@ -13,7 +13,7 @@ from itertools import groupby
 from typing import Any
 
 from harness.cluster.event_tags import AttemptEvent, is_step_start
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.damage import Damage, rate_damage
 from harness.procedures.plan import API_VERSION
@@ -29,8 +29,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import (
     FIRST_ROUND,
-    classify_outcome,
-    coverage_extent,
+    INCOMPLETE,
     determinism_data,
     is_interrupted,
     worst_metrics_data,
@@ -86,6 +85,7 @@ METRIC_NAMES = {
     "no quorum": "time without quorum",
 }
 """The human-readable name of each worst-case metric."""
+_FULL_COVERAGE = "every fault type was tried at every step that changes the cluster"
 MAX_STEPS_WITH_TITLES = 3
 """The maximum number of steps that are listed with their titles."""
 MAX_FAULTS_LISTED = 5
@@ -187,33 +187,18 @@ def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str
     return lines
 
 
-def _count_first_round(rehearsal: Rehearsal) -> int:
-    """Return the number of runs that try every fault type at every step, or 0 if ``rehearsal`` does not show it."""
-    if set(catalogue.FAULTS).issubset(rehearsal.troubles) and rehearsal.command_step_count:
-        return rehearsal.cells  # The command faults apply only to some steps, so the estimate below would be too low.
-    # A misconfiguration takes one run, and any other fault takes one for each step.
-    at_start = [fault.name for fault in catalogue.MISCONFIGURATIONS]
-    at_each_step = [name for name in rehearsal.troubles if name not in at_start]
-    if not at_each_step:
-        return 0
-    has_new_node = rehearsal.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE)
-    steps = (rehearsal.cells - len(rehearsal.troubles)) // len(at_each_step) + 1
-    return steps * len(catalogue.FAULTS) + (len(at_start) if has_new_node else 0)
-
-
-def _command_for_first_round(rehearsal: Rehearsal) -> str:
-    """Return the user's command with its limits replaced by enough runs to try every fault type at every step."""
+def _suggest_complete_rehearsal(rehearsal: Rehearsal) -> str:
+    """Return the user's command without the options that limit the rehearsal."""
+    limits = ["--runs", "--time-budget", "--faults", *(["--pairs"] if rehearsal.pairs else [])]
     tokens, arguments = iter(shlex.split(rehearsal.options.command_line)), list[str]()
     for argument in tokens:
-        if argument in ("--runs", "--time-budget", "--faults"):
+        if argument in limits:
             next(tokens, None)
         else:
             arguments.append(argument)
-    if not rehearsal.pairs and (runs := _count_first_round(rehearsal)):
-        arguments += ["--runs", str(runs)]
-    return (
-        shlex.join(arguments) if rehearsal.options.command_line else f"rerun with {shlex.join(arguments) or 'no limit'}"
-    )
+    if arguments and len(line := f"next: {shlex.join(arguments)}") <= WIDTH:
+        return line
+    return f"next: rerun without {', '.join(limits[:-1])} or {limits[-1]}"
 
 
 def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
@@ -231,11 +216,11 @@ def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
             conclusion = [verdict, *remarks, *impact]
         return [*_evidence_lines(rehearsal), *conclusion, _suggest_next_command(rehearsal)]
     tally = rehearsal.tally
-    lines, passed = [verdict_line(rehearsal)], tally.runs and not tally.failed_runs
-    if passed and (gaps := describe_gaps(rehearsal)):
-        lines += [f"missing: {gaps}", f"next: {_command_for_first_round(rehearsal)}"]
-    elif passed:
-        lines += ["coverage: every fault type was tried at every step that changes the cluster"]
+    lines = [verdict_line(rehearsal)]
+    if tally.runs and not tally.failed_runs:
+        gaps = describe_gaps(rehearsal)
+        lines += [f"missing: {gaps}" if gaps else f"coverage: {_FULL_COVERAGE}"]
+        lines += [_suggest_complete_rehearsal(rehearsal)] if rehearsal.verdict == INCOMPLETE else []
     lines += format_releases([rehearsal.case.spec.versions])
     lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
     lines += format_uncopied(rehearsal.case.spec)
@@ -302,7 +287,7 @@ def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
         return [cause, *format_releases(versions), *format_uncopied(rehearsal.case.spec)]
     if not rehearsal.tally.runs:
         return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
-    coverage = Remark("coverage", "every fault type was tried at every step that changes the cluster")
+    coverage = Remark("coverage", _FULL_COVERAGE)
     if gaps := describe_gaps(rehearsal):
         coverage = Remark("sample", gaps, "not every fault type was tried at every step")
     releases = list_release_remarks(versions)
@@ -310,6 +295,8 @@ def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
 
 
 def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
+    if rehearsal.is_cut_short and not is_interrupted(rehearsal.stopped):
+        yield Remark("limits", rehearsal.stopped)
     stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
     yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
     if rehearsal.case.wanted.accept_stall:
@@ -338,13 +325,9 @@ def _describe_quorum_losses(tally: RehearsalTally) -> str:
 def _suggest_next_command(rehearsal: Rehearsal) -> str:
     if (failure := find_worst_failure(rehearsal)) is not None:
         return f"next: {replay_command(failure.shortest_run.case, rehearsal.options)}"
-    if rehearsal.again.differing or not describe_gaps(rehearsal):
-        return "next: use -v for details, or --report DIR for an HTML report"
-    if len(line := f"next: {_command_for_first_round(rehearsal)}") <= WIDTH:
-        return line
-    count = 0 if rehearsal.pairs else _count_first_round(rehearsal)
-    runs = f"with --runs {count}" if count else "without --runs"
-    return f"next: rerun {runs}, and without --time-budget or --faults"
+    if rehearsal.verdict == INCOMPLETE:
+        return _suggest_complete_rehearsal(rehearsal)
+    return "next: use -v for details, or --report DIR for an HTML report"
 
 
 def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
@@ -482,16 +465,15 @@ def short_verdict_line(rehearsal: Rehearsal) -> str:
             f"{len(rehearsal.again.differing)} of {rehearsal.again.repeated_runs} repeated runs gave a different result"
         )
         return f"{head} NOT DETERMINISTIC: {differences}, so these results are unreliable. Please report this bug"
+    head = f"{head} {rehearsal.verdict}:"
     if not tally.runs:
-        return f"{head} inconclusive: no run finished"
+        return f"{head} no run finished"
     if not tally.effective_runs:
-        return f"{head} inconclusive: none of the injected faults had an effect"
-    prefix = "" if rehearsal.complete and tally.runs == rehearsal.total else f"{tally.runs:,} of "
+        return f"{head} none of the injected faults had an effect"
+    prefix = "" if tally.runs == rehearsal.total else f"{tally.runs:,} of "
     tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
-    if coverage_extent(len(tally.tried), rehearsal.cells, rehearsal.stopped) == FIRST_ROUND:
-        tried = f"first round complete ({tried})"
-    if describe_gaps(rehearsal) and not tally.failed_runs:
-        tried = f"incomplete: {tried}"
+    if rehearsal.coverage_level == FIRST_ROUND:
+        tried = f"first round done ({tried})"
     return f"{head} {tried}, {tally.failed_runs or 'none'} failed"
 
 
@@ -613,7 +595,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "again": determinism_data(rehearsal.again),
         "places": rehearsal.places,
         "seconds": round(rehearsal.seconds, 1),
-        "outcome": classify_outcome(rehearsal.verdict, is_stopped=not rehearsal.complete, faults=rehearsal.troubles),
+        "outcome": rehearsal.verdict,
         "partial": rehearsal.stopped or None,
         "coverage": {"cellsTried": len(tally.tried), "cells": rehearsal.cells},
         "faultsChosen": list(rehearsal.troubles),

@@ -79,7 +79,7 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.faults import catalogue
-from harness.rehearsal.receipt import FIRST_ROUND, coverage_extent
+from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE, coverage_extent
 from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.search.fault_plans import order_in_rounds
 from harness.rehearsal.skipped_handovers import SkippedHandovers
@@ -220,6 +220,7 @@ class ScriptResults:
         stopped: Whether a signal interrupted the testing.
         lost: The faults whose runs have no result, because the worker process was killed.
         branches: The findings about the script's commands that none of these runs executed.
+        selected_runs: The number of runs with a fault that the user asked for, or None for all of them.
     """
 
     calm: ScriptRun
@@ -232,6 +233,7 @@ class ScriptResults:
     stubs: tuple[Stub, ...] = ()
     bash_check: BashCheck | None = None
     spec: ClusterSpec = field(default_factory=ClusterSpec)
+    selected_runs: int | None = None
 
     @property
     def all_runs(self) -> list[ScriptRun]:
@@ -270,6 +272,17 @@ class ScriptResults:
         The levels distinguish whether all possible runs were done, at least each fault type at each change, or less.
         """
         return coverage_extent(*self.coverage, "" if len(self.hurt) == self.total else "a sample")
+
+    @property
+    def is_cut_short(self) -> bool:
+        """Whether fewer faults were tested than the user selected."""
+        return len(self.hurt) < min(self.selected_runs or self.total, self.total)
+
+    @property
+    def verdict(self) -> str:
+        if self.exit_code is ExitCode.OK and len(self.hurt) < self.total:
+            return INCOMPLETE
+        return VERDICTS[self.exit_code]
 
     @property
     def exit_code(self) -> ExitCode:
@@ -499,7 +512,7 @@ def rehearse_script(
         results = ScriptResults(
             baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost, stubs=script.stubs
         )
-        results = replace(results, bash_check=bash_check, spec=case.spec)
+        results = replace(results, bash_check=bash_check, spec=case.spec, selected_runs=runs)
         if results.exit_code is not ExitCode.OK:
             return results
         data = script.data or read_bytes(script.path)
@@ -551,7 +564,7 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     rate = 60 * (1 + len(tried.hurt)) / max(tried.seconds, 0.1)
     progress = f"{len(tried.hurt):,} of {tried.total:,} faults tested"
     progress += " (every fault type at every change)" if tried.coverage_level == FIRST_ROUND else ""
-    report = [f"{VERDICTS[tried.exit_code]}: {clean(name)}: {progress}, {rate:.0f} runs per minute"]
+    report = [f"{tried.verdict}: {clean(name)}: {progress}, {rate:.0f} runs per minute"]
     if tried.stubs:
         report[0] += f"; {describe_stubs(tried.stubs)}"
     report += [*_format_advice(tried.all_runs), *format_uncopied(tried.spec)]
@@ -582,6 +595,8 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         report.append(f"{label} {clean(finding.file)}:{finding.line}: {note}{clean(finding.seen)}")
     if not tried.hurt and not tried.lost:
         report.append("         no run with a fault was completed. Raise --runs or --time-budget")
+    elif tried.verdict == INCOMPLETE and tried.is_cut_short:
+        report.append(f"next:    test every fault with --runs {tried.total}, or select a smaller sample with --runs N")
     for hit in tried.lost:
         report.append(f"LOST:    --at {hit}: the test process was killed (the machine may have run out of memory)")
     replay = "--use-sandbox --at" if is_sandbox_required(tried.bash_check) else "--at"
@@ -638,7 +653,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "apiVersion": "ovnswap/v1",
         "kind": "ScriptRuns",
         "script": name,
-        "verdict": VERDICTS[tried.exit_code],
+        "verdict": tried.verdict,
         "way": tried.execution_method,
         "bashCheck": serialize_bash_check(tried.bash_check),
         "stubs": [asdict(stub) for stub in tried.stubs],

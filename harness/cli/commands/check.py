@@ -17,7 +17,7 @@ from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snap
 from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import FILE, combine_options, files_argument, output_options, source_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
-from harness.cli.output import check_writable, print_message, write
+from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments, suggest
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
@@ -29,7 +29,7 @@ from harness.operations.backups.port_checks import preview_ports
 from harness.operations.backups.restore_difference import with_comparison
 from harness.operations.capabilities import check_capabilities
 from harness.operations.history import inspect_cluster
-from harness.operations.replan import rehearsal_advice, replan, require_rehearsal
+from harness.operations.replan import replan, require_rehearsal
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input, storage
 from harness.procedures.notes.installer import find_tool_to_suspend
@@ -70,9 +70,8 @@ _options = combine_options(
     click.option(
         "--at-least",
         type=click.Choice((receipt.FIRST_ROUND, receipt.ALL)),
-        help="With --require-rehearsal: the minimum coverage of the receipt, which must include every fault type. "
-        "first-round means each fault type at each step. "
-        "By default, the rehearsal must be complete, but omitted fault types only cause a warning.",
+        help="With --require-rehearsal: first-round also accepts an incomplete rehearsal that tried each fault type "
+        "at each step. Default: all.",
     ),
 )
 
@@ -203,20 +202,10 @@ def _check_permissions_and_lock(executor: KubernetesExecutor) -> list[Check]:
 
 def _check_receipt(plan: Plan, path: Path, min_coverage: str | None) -> Check:
     try:
-        loaded = require_rehearsal(
-            plan,
-            path,
-            min_coverage or receipt.ALL,
-            every_fault=min_coverage is not None,
-            read=read_receipt,
-            notify=print_message,
-        )
+        loaded = require_rehearsal(plan, path, min_coverage, read=read_receipt)
     except OvnswapError as error:
         return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)
-    summary = f"{receipt.summarize(loaded)} ({path})"
-    if loaded.omitted_faults:
-        return Check("REHEARSAL", WARN, summary, "the other fault types were not tested", rehearsal_advice(loaded))
-    return Check("REHEARSAL", OK, summary)
+    return Check("REHEARSAL", OK, f"{receipt.summarize(loaded)} ({path})")
 
 
 def _plan_or_stale_error(

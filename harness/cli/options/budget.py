@@ -1,6 +1,6 @@
 """The options ``--time-budget``, which limits the time for testing, and ``--at-least``, the coverage to require.
 
-If the time runs out before the required coverage is reached, the result is inconclusive.
+If the time runs out, the exit code is 7, unless the coverage that ``--at-least`` requires was reached.
 """
 
 from __future__ import annotations
@@ -15,16 +15,22 @@ at_least_option = click.option(
     "--at-least",
     type=click.Choice((FIRST_ROUND, ALL)),
     help="Exit with code 7 if coverage is below this level (1 with --check). "
-    "first-round means each fault type at each step.",
+    "first-round means each fault type at each step, and accepts a time budget that runs out after that.",
 )
 
 
-def apply_min_coverage(code: ExitCode, coverage: str, min_coverage: str | None) -> ExitCode:
+def apply_min_coverage(
+    code: ExitCode, coverage: str, min_coverage: str | None, *, is_cut_short: bool = False
+) -> ExitCode:
     """Return the exit code ``code``, but change OK to INCONCLUSIVE if too few faults were tested.
 
     ``coverage`` is the coverage level that was reached, and ``min_coverage`` is the level that ``--at-least`` requires.
+    Without that option, a sample is enough only if the user selected it. ``is_cut_short`` means that less was tested.
     """
-    is_insufficient = min_coverage is not None and COVERAGE_LEVELS.index(coverage) < COVERAGE_LEVELS.index(min_coverage)
+    if min_coverage is None:
+        is_insufficient = is_cut_short
+    else:
+        is_insufficient = COVERAGE_LEVELS.index(coverage) < COVERAGE_LEVELS.index(min_coverage)
     return ExitCode.INCONCLUSIVE if is_insufficient and code is ExitCode.OK else code
 
 

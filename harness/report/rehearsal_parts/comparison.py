@@ -14,6 +14,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.comparison.agreement import Aspect
 from harness.rehearsal.comparison.runs import Comparison
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.receipt import FAILED, INCOMPLETE
 from harness.rehearsal.single_run import RunSummary
 from harness.report.rehearsal_text import (
     VERDICT_NAMES,
@@ -27,7 +28,7 @@ from harness.report.text import align_columns
 from harness.report.wording import format_count
 from harness.util.quoting import clean
 
-PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "inconclusive"
+INCONCLUSIVE = "inconclusive"
 
 DISAGREEMENT_FLAG = "DISAGREES"
 
@@ -57,7 +58,7 @@ class ComparisonReport:
             return FAILED
         if len(self.comparisons) < self.planned or any(comparison.is_inconclusive for comparison in self.comparisons):
             return INCONCLUSIVE
-        return PASSED
+        return INCOMPLETE  # A real lab has time for only a few of the cases.
 
 
 def describe_case(case: Case) -> str:

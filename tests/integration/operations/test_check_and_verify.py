@@ -11,6 +11,7 @@ import pytest
 
 from harness.cluster import Database, backup_file
 from harness.errors import ExitCode
+from harness.rehearsal.faults.catalogue import FAULTS
 from tests.support.cli import OLD_NODE, SIM, TEXT, error_message, ovnswap
 from tests.support.messages import mentions
 from tests.support.operations.operators import Operators
@@ -54,16 +55,19 @@ def test_require_rehearsal_option_accepts_only_rehearsal_result_for_same_plan(
 ) -> None:
     plan = json.loads(operators.type("plan", *REPLACE, "-o", "json").stdout)
     receipt = {"kind": "RehearsalReceipt", "format": 2, "planDigest": plan["digest"], "verdict": "passed"}
-    receipt |= {"partial": None, "faults": ["stop"], "procedure": "guarded", "verb": "replace", "nodes": []}
+    receipt |= {"partial": None, "faults": [*FAULTS], "procedure": "guarded", "verb": "replace", "nodes": []}
     path = tmp_path / "receipt.json"
     path.write_text(json.dumps({**receipt, "planDigest": "another"}), encoding="utf-8")
     refused = operators.type("apply", *REPLACE, "--yes", "--require-rehearsal", str(path))
     assert refused.exit_code != ExitCode.OK
     assert "another" in error_message(refused)
     assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5")
+    path.write_text(json.dumps({**receipt, "faults": ["stop"]}), encoding="utf-8")
+    assert operators.type("apply", *REPLACE, "--yes", "--require-rehearsal", str(path)).exit_code == ExitCode.REFUSED
+    assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5")
     path.write_text(json.dumps(receipt), encoding="utf-8")
     checked = operators.type("check", *REPLACE, "--require-rehearsal", str(path))
-    assert "warn REHEARSAL" in checked.stdout
+    assert checked.exit_code == ExitCode.OK
     report = json.loads(operators.type("check", *REPLACE, "--require-rehearsal", str(path), "-o", "json").stdout)
     assert "; rehearsed: passed: " in report["ticket"]
 

@@ -30,20 +30,19 @@ CELLS = 25
 AT_LEAST = [((), 0), (("--at-least", "first-round"), 7), (("--at-least", "all"), 7)]
 
 
-@pytest.mark.parametrize(("options", "code"), AT_LEAST)
+@pytest.mark.parametrize("options", [options for options, _ in AT_LEAST])
 def test_rehearse_reports_incomplete_coverage_if_budget_runs_out(
-    options: tuple[str, ...], code: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    options: tuple[str, ...], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     calls = itertools.count()
     monkeypatch.setattr(StopFlag, "__call__", lambda _self: next(calls) > 3)
     budget = ("--jobs", "1", "--time-budget", "1h", "--report", str(tmp_path))
     result = ovnswap("rehearse", *REMOVE, *budget, *options, "-v")
-    assert result.exit_code == code, result.output
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
     first, second = result.stdout.splitlines()[:2]
     assert first.startswith("verdict: incomplete: ")
     assert first.endswith(" single faults tried, none failed")
     assert second.startswith("missing: ")
-    assert ("--at-least first-round" in result.stderr) == (code == 0)
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert saved_receipt.coverage_level == receipt.LESS
 
@@ -75,7 +74,7 @@ def test_saved_rehearsal_result_must_reach_coverage_required_by_at_least_option(
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
     fields = {
         "kind": receipt.RECEIPT_KIND,
-        "format": receipt.FORMAT_VERSION,
+        "format": 2,
         "verdict": "passed",
         "faults": list(FAULTS),
     }
@@ -85,7 +84,7 @@ def test_saved_rehearsal_result_must_reach_coverage_required_by_at_least_option(
     result = ovnswap("rehearse", str(plan), "--check", str(path), *options)
     assert result.exit_code == code, result.output
     assert ("first round" in result.stdout) == (tried == 800 and partial is not None)
-    assert result.stdout.startswith("passed") == (code == 0)
+    assert result.stdout.startswith("passed") == (partial is None)
     assert "warning" not in result.stderr
     checked = ovnswap("check", str(plan), "--backend", "sim", "--require-rehearsal", str(path), *options)
     assert checked.exit_code == (ExitCode.REFUSED if code else ExitCode.OK), checked.output
@@ -93,34 +92,29 @@ def test_saved_rehearsal_result_must_reach_coverage_required_by_at_least_option(
 
 
 @pytest.mark.parametrize("least", [None, "first-round", "all"])
-def test_rehearsal_of_only_some_fault_types_warns_or_fails_if_coverage_is_required(
-    tmp_path: Path, least: str | None
-) -> None:
+def test_rehearsal_of_only_some_fault_types_is_rejected(tmp_path: Path, least: str | None) -> None:
     plan, path = tmp_path / "plan.json", tmp_path / "receipt.json"
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-o", "json", "-f", str(plan)).exit_code == 0
     fields = {
         "kind": receipt.RECEIPT_KIND,
-        "format": receipt.FORMAT_VERSION,
+        "format": 2,
         "verdict": "passed",
         "faults": ["lost-answer"],
     }
     path.write_text(json.dumps({**fields, "planDigest": json.loads(plan.read_text())["digest"], "partial": None}))
     options = ("--at-least", least) if least else ()
     result = ovnswap("rehearse", str(plan), "--check", str(path), *options)
-    assert result.exit_code == (ExitCode.FAILED if least else ExitCode.OK)
+    assert result.exit_code == ExitCode.FAILED
     assert f"1 of {len(FAULTS)}" in result.stdout
-    assert ("warning: " in result.stderr) == (least is None)
     command = ("check", str(plan), "--backend", "sim", "--require-rehearsal", str(path), "-o", "json")
     checked = ovnswap(*command, *options)
-    assert checked.exit_code == (ExitCode.REFUSED if least else ExitCode.OK)
+    assert checked.exit_code == ExitCode.REFUSED
     (check,) = (check for check in json.loads(checked.stdout)["checks"] if check["id"] == "REHEARSAL")
-    assert check["verdict"] == ("refused" if least else "warn")
+    assert check["verdict"] == "refused"
     assert "lost-answer" in check["seen"]
 
 
-def test_rehearse_still_passes_if_interrupted_after_first_round_of_faults(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
+def test_rehearse_keeps_first_round_if_interrupted_after_it(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     signals_sent = itertools.count()
     show = RehearsalLive.show
 
@@ -137,14 +131,5 @@ def test_rehearse_still_passes_if_interrupted_after_first_round_of_faults(
     assert first.startswith("verdict: interrupted: ")
     assert mentions(first, "first round")
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
-    assert (
-        saved_receipt.verdict,
-        saved_receipt.coverage_level,
-        saved_receipt.insufficiency_reason(receipt.FIRST_ROUND),
-    ) == (
-        "passed",
-        receipt.FIRST_ROUND,
-        "",
-    )
-    assert saved_receipt.incomplete_reason in saved_receipt.insufficiency_reason()
+    assert (saved_receipt.verdict, saved_receipt.coverage_level) == ("incomplete", receipt.FIRST_ROUND)
     assert "first round" in receipt.summarize(saved_receipt)

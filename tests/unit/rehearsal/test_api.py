@@ -45,7 +45,7 @@ def test_thread_pool_gives_same_results_as_single_process() -> None:
         removal_plan(), jobs=1, watch=lambda tally, _: run_counts.append(tally.runs), **SMALL_REHEARSAL
     )
     assert run_counts == [1, 2, 3, 4, 5, 6]
-    assert (single_process.verdict, single_process.stopped) == ("passed", "--runs 6")
+    assert (single_process.verdict, single_process.stopped) == ("incomplete", "--runs 6")
     assert single_process.digest == removal_plan().digest
     with ThreadPoolExecutor(2) as executor:
         assert comparable_results(rehearse(removal_plan(), executor=executor, **SMALL_REHEARSAL)) == comparable_results(
@@ -139,9 +139,9 @@ def test_lab_startup_timeout_counts_as_lost_run(monkeypatch: pytest.MonkeyPatch)
     result = rehearse(removal_plan(), jobs=1, **SMALL_REHEARSAL)
     assert str(WaitTimeout("a leader", 30.0)) in result.stopped
     assert numbers_in(result.stopped) == [4, 6, 30]
-    assert (result.verdict, result.tally.runs) == ("passed", 2)
+    assert (result.verdict, result.tally.runs, result.is_cut_short) == ("incomplete", 2, True)
     good = 0
-    assert rehearse(removal_plan(), jobs=1, **SMALL_REHEARSAL).verdict == "nothing"
+    assert rehearse(removal_plan(), jobs=1, **SMALL_REHEARSAL).verdict == "incomplete"
 
 
 def test_runs_completed_before_worker_is_killed_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:

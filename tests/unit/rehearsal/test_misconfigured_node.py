@@ -10,7 +10,7 @@ from harness.errors import BadInput, ExitCode
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
+from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS
 from harness.rehearsal.verdict import Verdict
 from harness.runner import client_port_guard
 from tests.support.cli import error_of, ovnswap
@@ -48,13 +48,6 @@ def test_shortest_default_rehearsal_includes_misconfigurations():
     result = ovnswap("rehearse", "add", D, "--runs", "2", "--jobs", "1", "-o", "json")
     assert result.exit_code == ExitCode.OK
     assert sorted(json.loads(result.stdout)["faults"]) == NAMES
-
-
-@pytest.mark.slow
-def test_suggested_run_count_covers_every_fault_at_every_step():
-    output = ovnswap("rehearse", "add", D, "--runs", "2", "--jobs", "1").stdout
-    steps = len(json.loads(ovnswap("plan", "add", D, "-o", "json").stdout)["steps"])
-    assert f"--runs {steps * len(FAULTS) + len(MISCONFIGURATIONS)}" in output
 
 
 def test_named_misconfiguration_is_rejected_without_new_node():

@@ -63,7 +63,9 @@ def test_rehearsal_totals_count_each_step_and_fault_once_and_keep_worst_case() -
 def test_rehearsal_does_not_pass_if_no_fault_had_effect() -> None:
     tally = RehearsalTally()
     tally.add(summary(f"3:before:crash@{OLD_NODE}", Verdict.VOID))
-    assert receipt.build_receipt(Case(REQUEST), "d", tally, 1, 1, "", ["crash"])["verdict"] == "nothing"
+    fields = receipt.build_receipt(Case(REQUEST), "d", tally, 1, 1, "", [*FAULTS])
+    assert fields["verdict"] == "incomplete"
+    assert receipt.load(json.dumps(fields), "r.json").insufficiency_reason(receipt.FIRST_ROUND)
 
 
 def test_report_directory_is_overwritten_and_saved_result_matches_plan(tmp_path: Path) -> None:
@@ -76,9 +78,9 @@ def test_report_directory_is_overwritten_and_saved_result_matches_plan(tmp_path:
     assert (directory / "report.txt").read_text().startswith(result.stdout)
     loaded = receipt.load((directory / "receipt.json").read_text(), "receipt.json")
     receipt.check_matches_plan(loaded, plan())
-    assert (loaded.verdict, loaded.incomplete_reason, loaded.fields["runs"]) == ("passed", "--runs 2", 2)
+    assert (loaded.verdict, loaded.incomplete_reason, loaded.fields["runs"]) == ("incomplete", "--runs 2", 2)
     assert loaded.faults == ("crash",)
-    assert "passed: 2 of " in receipt.summarize(loaded)
+    assert "incomplete: 2 of " in receipt.summarize(loaded)
     assert f"1 of {len(FAULTS)} fault types" in receipt.summarize(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
     assert [len(FAULTS) - 1, len(FAULTS)] in [numbers_in(text)[:2] for text in labeled(result.stdout, "missing")]
@@ -146,6 +148,10 @@ def receipt_json(**changes: object) -> str:
         (receipt_json(planDigest=None), "planDigest"),
         (receipt_json(verdict=["passed"]), "verdict"),
         (receipt_json(faults=None), "faults"),
+        (receipt_json(tried=["all"]), "tried"),
+        (receipt_json(format=2, verdict="passed", faults=7), "faults"),
+        (receipt_json(format=2, verdict="passed", defaultFaults=[[]]), "faults"),
+        (receipt_json(format=2, verdict=["passed"]), "verdict"),
     ],
 )
 def test_invalid_rehearsal_result_file_is_rejected_in_one_line(text: str, complaint: str) -> None:
@@ -160,23 +166,40 @@ def test_rehearsal_result_of_other_plan_is_rejected() -> None:
         receipt.check_matches_plan(receipt.load(receipt_json(), "r.json"), plan())
 
 
-def load_passed(**changes: object) -> receipt.Receipt:
-    return receipt.load(receipt_json(verdict="passed", **changes), "receipt.json")
+def load_format_2(**changes: object) -> receipt.Receipt:
+    fields = {"kind": "RehearsalReceipt", "format": 2, "ovnswap": "0.9.0", "planDigest": "d", "verdict": "passed"}
+    fields |= {"faults": [*FAULTS], "defaultFaults": [*FAULTS], "coverage": {"cellsTried": 90, "cells": 90}}
+    return receipt.load(json.dumps(fields | changes), "receipt.json")
 
 
-@pytest.mark.parametrize("fields", [{"ovnswap": "0.3.0", "defaultFaults": None}, {}])
-def test_complete_receipt_stays_sufficient_after_new_fault_type(monkeypatch: pytest.MonkeyPatch, fields: dict) -> None:
-    complete, limited = (load_passed(**fields, faults=faults) for faults in ([*FAULTS], [*FAULTS][1:]))
+@pytest.mark.parametrize(
+    ("changes", "verdict", "is_accepted", "is_first_round"),
+    [
+        ({}, "passed", True, True),
+        ({"verdict": "failed"}, "failed", False, False),
+        ({"verdict": "nothing"}, "incomplete", False, False),
+        ({"partial": "--runs 90"}, "incomplete", False, True),
+        ({"partial": "--runs 89", "coverage": {"cellsTried": 89, "cells": 90}}, "incomplete", False, False),
+        ({"partial": "--runs 89", "coverage": None}, "incomplete", False, False),
+        ({"faults": [*FAULTS][1:]}, "incomplete", False, False),
+        ({"faultPlans": "covering pairs"}, "incomplete", False, True),
+        ({"ovnswap": "0.1.0", "faults": [*FAULTS_OF_0_1], "defaultFaults": None}, "passed", False, True),
+        ({"ovnswap": "0.2.0", "faults": [*FAULTS_OF_0_1], "defaultFaults": None}, "incomplete", False, False),
+    ],
+)
+def test_receipt_of_format_2_gets_verdict_of_its_evidence(
+    changes: dict[str, object], verdict: str, is_accepted: bool, is_first_round: bool
+) -> None:
+    loaded = load_format_2(**changes)
+    assert (loaded.verdict, loaded.fields["outcome"]) == (verdict, verdict)
+    assert (not loaded.insufficiency_reason()) == (not loaded.insufficiency_reason(receipt.ALL)) == is_accepted
+    assert (not loaded.insufficiency_reason(receipt.FIRST_ROUND)) == is_first_round
+
+
+def test_passed_receipt_is_rejected_after_new_fault_type(monkeypatch: pytest.MonkeyPatch) -> None:
+    loaded = load_format_2()
     monkeypatch.setitem(FAULTS, "meteor", FAULTS["crash"])
-    assert complete.insufficiency_reason(every_fault=True) == ""
-    assert mentions(receipt.omitted_faults_warning(complete), "meteor")
-    assert limited.insufficiency_reason(every_fault=True)
-
-
-def test_receipt_of_first_release_needs_only_its_fault_types() -> None:
-    fields = {"faults": [*FAULTS_OF_0_1], "defaultFaults": None}
-    assert not load_passed(ovnswap="0.1.0", **fields).insufficiency_reason(every_fault=True)
-    assert load_passed(ovnswap="0.2.0", **fields).insufficiency_reason(every_fault=True)
+    assert mentions(loaded.insufficiency_reason(), "meteor")
 
 
 def test_new_fault_that_destroys_files_is_excluded_from_gate() -> None:

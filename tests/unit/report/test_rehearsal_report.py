@@ -62,10 +62,7 @@ def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
     assert steps > 20
     assert len([cell for cell in html.named("td") if cell.get("data-head") == "step"]) == steps
     assert (report / "report.txt").read_text().splitlines()[-1].split()[0] == str(steps)
-    (command,) = (shlex.split(line)[1:] for line in result.stdout.splitlines() if line.startswith("next: "))
-    assert command[:4] == ["ovnswap", "rehearse", "remove", OLD_NODE]
-    assert command.count("--runs") == 1
-    assert int(command[-1]) > 500
+    assert labeled(result.stdout, "next") == ["rerun without --runs, --time-budget or --faults"]
 
 
 @pytest.mark.slow

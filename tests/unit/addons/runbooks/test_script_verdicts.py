@@ -76,7 +76,9 @@ def scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 @pytest.mark.parametrize(
     ("name", "more", "verdict", "code"),
     [
-        ("good", ("--runs", "2"), "passed", 0),
+        ("good", ("--runs", "2"), "incomplete", 0),
+        ("good", (), "incomplete", 7),
+        ("good", ("--runs", "100000"), "passed", 0),
         ("good", ("--time-budget", "0.000001s"), "inconclusive", 7),
         ("bad", ("--runs", "2"), "failed", 1),
         ("late-bad", ("--runs", "2"), "failed", 1),
@@ -103,7 +105,7 @@ def test_killed_run_is_reported_without_affecting_other_runs() -> None:
     lost, done = (PlannedFault(1, Position.BEFORE, name, "a") for name in ("crash", "pause"))
     results = script_campaign.ScriptResults(make_run(), ((done, make_run(has_fault=True)),), 9, 1.0, lost=(lost,))
     lines = script_campaign.format_script_results("x.sh", results)
-    assert (results.exit_code, lines[0].split(":")[0]) == (0, "passed")
+    assert (results.is_cut_short, lines[0].split(":")[0]) == (True, "incomplete")
     assert [line for line in lines if line.startswith("LOST:    --at 1:before:crash@a: ")]
     assert script_campaign.script_results_data("x.sh", results)["lost"] == [str(lost)]
     only_lost = script_campaign.ScriptResults(make_run(), (), 9, 1.0, lost=(lost,))
@@ -157,7 +159,7 @@ def test_default_runs_cover_every_change_and_many_fault_types() -> None:
 @pytest.mark.parametrize(
     ("names", "budget", "verdicts", "code"),
     [
-        ("good bad", "60s", ["passed", "failed"], 1),
+        ("good bad", "60s", ["incomplete", "failed"], 1),
         ("bad good", "0.000001s", ["failed", "inconclusive"], 1),
         ("good good", "0.000001s", ["inconclusive"], 7),
         ("bad interrupted good", "60s", ["failed", "interrupted"], 130),
