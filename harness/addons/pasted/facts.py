@@ -99,6 +99,7 @@ class PastedFacts:
     """NODE_IPS values from pods, which may be older than the Deployment's value."""
     enable_ssl: list[str] = field(default_factory=list)
     northd_probe_intervals: list[int] = field(default_factory=list, kw_only=True)
+    free_space: list[line_facts.FreeSpace] = field(default_factory=list, kw_only=True)
     changes: list[InterleavedLine] = field(default_factory=list)
     troubles: list[InterleavedLine] = field(default_factory=list)
     releases: line_facts.Releases = field(default_factory=line_facts.Releases)
@@ -130,7 +131,7 @@ class PastedFacts:
         releases = (self.releases.kubernetes, self.releases.ovs, *self.releases.kube_ovn)
         facts: list[object] = [*self.answers, *self.storage, *self.node_ips, *self.files, *filter(None, releases)]
         facts += [*self.pods_node_ips, *self.enable_ssl, *self.node_reports, *self.file_checks]
-        facts += [*self.northd_probe_intervals, *self.port_probes]
+        facts += [*self.northd_probe_intervals, *self.port_probes, *self.free_space]
         facts += [entry for entry in self.scaled if entry[1] == 0]
         return (
             len(facts) + len(self.others) + len(self.pods) + len(self.nodes) + len(self.objects) + len(self.workloads)
@@ -175,6 +176,7 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
                 facts.strangers.append((text.name, error))
     facts.objects = _sort_by_time(facts.objects, [item.source for item in facts.objects])
     facts.files = _sort_by_time(facts.files, [item.source for item in facts.files])
+    facts.free_space = _sort_by_time(facts.free_space, [item.source for item in facts.free_space])
     facts.node_ips = _sort_by_time(facts.node_ips, [source for source, _ in facts.node_ips])
     if all(source.at is not None for source, _ in facts.node_ips):
         facts.node_ips = facts.node_ips[-1:]
@@ -258,6 +260,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.node_ips += line_facts.node_ips(section, command)
         facts.pods_node_ips += line_facts.pods_node_ips(section)
         facts.northd_probe_intervals += line_facts.northd_probe_intervals(section)
+        facts.free_space += line_facts.read_free_space(section, command)
         facts.scaled += line_facts.replicas(section)
         facts.enable_ssl += line_facts.enable_ssl(section)
         # Read versions from plain text only. A Node object lists cached images, which may be years old.

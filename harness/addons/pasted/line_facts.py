@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.addons.pasted._ls_output import SkippedLine, read_listing
 from harness.addons.pasted._origin import without_uncertain_origin
@@ -74,6 +74,25 @@ def northd_probe_intervals(section: CommandSection) -> list[int]:
     is_query = _NORTHD_PROBE_COMMAND.search(section.command) is not None
     interval = northd_probe.parse_interval(section.text) if is_query else None
     return [] if interval is None else [interval]
+
+
+_FREE_SPACE_COMMAND = " -- df -B 1K --output=avail /etc/ovn"
+_FREE_KIB = re.compile(r"^ *([0-9]{1,18}) *$", re.MULTILINE)
+
+
+class FreeSpace(NamedTuple):
+    """The available bytes on the database disk of ``pod``. ``size`` is None if ``df`` has failed."""
+
+    source: InputLocation
+    pod: str
+    size: int | None
+
+
+def read_free_space(section: CommandSection, command: ParsedCommand) -> Iterator[FreeSpace]:
+    """Yield the result of the ``df`` command that collect.sh runs, if ``section`` has it."""
+    if section.command.endswith(_FREE_SPACE_COMMAND):
+        match = _FREE_KIB.search(section.text)
+        yield FreeSpace(section.source(), command.pod, int(match[1]) * 1024 if match else None)
 
 
 _SCALED = re.compile(r"(?=.*\bscale\b)(?=.*\bovn-central\b).*--replicas[= ](\d{1,4})\b")

@@ -23,7 +23,7 @@ from harness.addons.pasted.installation import check_overrides
 from harness.addons.pasted.merge import KnownCluster, Unread, merge_facts
 from harness.addons.pasted.transcript import InputProblem, Text
 from harness.addons.pasted.truncation import TrimmedInput, trim_truncated
-from harness.cluster import CENTRAL, DATABASES
+from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.errors import BadInput, Refused
 from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
 from harness.util.tagged_text import has_tag
@@ -103,7 +103,18 @@ def _read_newest(
         cluster = _handle_merge_error(error, gathered, namespace, is_collected=is_collected, partly=partly)
     if collected_at:
         cluster = replace(cluster, checked_nodes=_select_checked_nodes(cluster, gathered, current))
-    return replace(cluster, unread=(*outdated, *cluster.unread))
+    return replace(cluster, view=_add_free_space(cluster.view, gathered), unread=(*outdated, *cluster.unread))
+
+
+def _add_free_space(view: ClusterView, facts: PastedFacts) -> ClusterView:
+    """Return ``view`` with the last measurement of the free disk space in each ovn-central pod."""
+    pod_nodes = {pod.name: pod.node for pod in view.pods}
+    sizes = {pod_nodes.get(item.pod): item.size for item in facts.free_space}
+    reports = []
+    for report in view.reports:
+        size = sizes.get(report.node)
+        reports.append(replace(report, free_bytes=size, has_df_failed=report.node in sizes and size is None))
+    return replace(view, reports=tuple(reports))
 
 
 def _select_checked_nodes(cluster: KnownCluster, facts: PastedFacts, texts: Sequence[Text]) -> frozenset[str]:

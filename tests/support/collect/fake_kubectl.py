@@ -37,6 +37,7 @@ exit 1
 """,
     "ovn-nbctl": '#!/bin/sh\nexec cat "$POD/northd-probe"\n',
     "ls": '#!/bin/sh\nexec cat "$POD/files"\n',
+    "df": '#!/bin/sh\nexec cat "$POD/free-space"\n',
     "ovsdb-tool": """#!/bin/sh
 [ "$1" = check-cluster ] || exit 2
 [ -f "$POD/${2##*/}.error" ] || exit 0
@@ -124,6 +125,8 @@ def create_fake_kubectl(lab: LabExecutor, path: Path) -> FakeKubectl:
         names = lab.files(pod.node).names or ()
         lines = [f"-rw-r----- 1 root root {1000 + n} Nov 24 08:1{n % 10} {name}" for n, name in enumerate(names)]
         (pod_dir / "files").write_text("\n".join(["total 0", *lines, ""]))
+        is_full = any(report.free_bytes == 0 for report in view.reports if report.node == pod.node)
+        (pod_dir / "free-space").write_text(f"   Avail\n{0 if is_full else 50 << 20:8}\n")
         (pod_dir / "release").write_text(f"ovsdb-server (Open vSwitch) {view.versions.ovs}.0\n")
     release = "v{}.{}.7".format(*view.versions.kubernetes)
     versions = {"clientVersion": {"gitVersion": "v1.32.1"}, "serverVersion": {"gitVersion": release}}

@@ -149,6 +149,7 @@ for name in nb:OVN_Northbound sb:OVN_Southbound; do
 done
 found=$(run ovn-nbctl --no-leader-only --timeout=5 --if-exists get NB_Global . options:northd_probe_interval) && echo "$found"
 run ls -lnA /etc/ovn || echo "ls: failed with exit code $?"
+run df -B 1K --output=avail /etc/ovn | grep -E "^[$] |^ *[0-9]+$"
 run ovsdb-server --version
 for name in nb sb; do # Each kind of line is selected separately, so that frequent ones cannot displace the others.
   file=/var/log/ovn/ovsdb-server-$name.log
