@@ -10,13 +10,11 @@ subset of them. A run continues without these methods, with the following effect
 - Without ``compact_log``, a recovery reports that the members keep the bootstrap snapshot.
 - Without ``control_northd``, a run does not transfer ovn-northd's lock, so sb can stall for longer.
 - Without ``probe_client_ports``, a run warns that the members' client ports were not checked.
-- Without ``file_damage``, files count as unverified. A node may then not stop, and a pod restart in a plan issues a
-  Python warning.
+- Without ``file_damage``, files count as unverified. Without ``check_conversion``, a recovery does not start.
 """
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
@@ -534,21 +532,9 @@ def list_leftovers(executor: Executor) -> list[str]:
 
 
 def check_member_file(executor: Executor, database: Database, node: str) -> str | None:
-    """Call :meth:`FileChecks.file_damage`. If the executor lacks it, issue a warning and return None (unverified)."""
+    """Call :meth:`FileChecks.file_damage`. Return None (unverified) if the executor lacks it."""
     check = find_optional_method(executor, FileChecks.file_damage)
-    if check is None:
-        problem = f"the {database} file on {node} is not verified ({type(executor).__name__} has no file_damage method)"
-        warnings.warn(f"{problem} -> implement harness.executor.FileChecks", RuntimeWarning, stacklevel=2)
-        return None
-    return check(database, node)
-
-
-def can_check_files(executor: object) -> bool:
-    """Return whether ``executor`` and every executor that it wraps implement :meth:`FileChecks.file_damage`."""
-    if find_optional_method(executor, FileChecks.file_damage) is None:
-        return False
-    inner = getattr(executor, "inner", None)
-    return inner is None or can_check_files(inner)
+    return check(database, node) if check is not None else None
 
 
 def explain_unverified_file(executor: Executor, database: Database, node: str) -> str:
@@ -558,20 +544,7 @@ def explain_unverified_file(executor: Executor, database: Database, node: str) -
     return error or "the check did not finish"
 
 
-def file_damage(executor: Executor, database: Database, node: str) -> str:
-    """Check the file of ``database`` on ``node`` now, and return the reason why a server could not start from it.
-
-    The result "" means that no damage was found, not that the file is intact, because the check may not have finished.
-    Do not base a decision on it. :func:`check_member_file` distinguishes the two cases.
-    """
-    return check_member_file(executor, database, node) or ""
-
-
 def check_conversion(executor: Executor, database: Database, node: str, source: str = "") -> Reply:
-    """Check that :meth:`Executor.found_cluster` can keep every row of the file, without changing the file.
-
-    Executors provide this through an optional ``check_conversion`` method, which all built-in backends have. Executors
-    that were written for an earlier release lack it. They can still run a recovery, and the reply reports the omission.
-    """
+    """Call :meth:`FileChecks.check_conversion`. The reply fails if the executor lacks it."""
     check = find_optional_method(executor, FileChecks.check_conversion)
-    return check(database, node, source) if check is not None else Reply(0, "skipped: this backend has no such check")
+    return check(database, node, source) if check is not None else Reply(1, "this backend cannot check the copy")

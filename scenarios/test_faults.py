@@ -7,7 +7,7 @@ import pytest
 from harness.cluster import Database, health
 from harness.cluster.client_history import Client
 from harness.cluster.faults import LINKS_LATE, STARTS_LATE, SYNCS_LATE, Fault, FaultKind, FaultPlan, TimedFault
-from harness.executor import LabExecutor, file_damage
+from harness.executor import LabExecutor, check_member_file
 from scenarios import support
 
 pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
@@ -332,7 +332,7 @@ def test_member_recovers_from_gap_in_its_log_file(three: LabExecutor) -> None:
     """A full disk leaves a gap in a follower's log file, so the start script re-creates the file after a restart."""
     node = find_follower(three)
     sid = read_server_id(three, node)
-    assert not file_damage(three, Database.NB, node)
+    assert check_member_file(three, Database.NB, node) == ""
     assert three.inject(Fault(FaultKind.DISK_FULL, (node,)))
     client = start_writing(three, 3)
     assert three.inject(Fault(FaultKind.MEND, (node,)))
@@ -340,7 +340,7 @@ def test_member_recovers_from_gap_in_its_log_file(three: LabExecutor) -> None:
     three.wait(
         lambda: len(client.history().acknowledged(Database.NB)) > writes_before + 3, TIMEOUT, "writes after the gap"
     )
-    three.wait(lambda: "skips past" in file_damage(three, Database.NB, node), TIMEOUT, "the file check to find the gap")
+    three.wait(lambda: "skips past" in str(check_member_file(three, Database.NB, node)), TIMEOUT, "the gap in the file")
     assert three.inject(Fault(FaultKind.CRASH, (node,)))
     support.wait_until_healthy(three)
     assert read_server_id(three, node) == sid

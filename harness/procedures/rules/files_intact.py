@@ -28,7 +28,7 @@ from harness.cluster.backups.copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster.file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
 from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.errors import StepFailed
-from harness.executor import Executor, can_check_files, check_member_file, explain_unverified_file
+from harness.executor import Executor, check_member_file, explain_unverified_file
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
     format_test,
@@ -133,8 +133,7 @@ def check_files(executor: Executor, view: ClusterView, pod: Pod, databases: Sequ
         database, node = report.database, report.node
         if error := check_member_file(executor, database, node):
             errors[database] = error
-        # An executor that was written for an earlier release has no check. It has just caused a Python warning.
-        elif error is None and can_check_files(executor):
+        elif error is None:
             cause = explain_unverified_file(executor, database, node)
             unverified.append(UnverifiedFile(node, database, f"{view.directory}/{database.file}", cause))
     if not errors:

@@ -12,8 +12,11 @@ from harness import executors
 from harness.cluster import Database
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.spec import ClusterSpec
-from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl, file_damage
+from harness.errors import StepFailed
+from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.procedures.rules.remaining_files import require_remaining_files
+from harness.procedures.steps import CheckCopy
 from harness.procedures.stop.live import check_stop_once
 from harness.runner.executor_wrapper import ExecutorWrapper
 
@@ -67,8 +70,7 @@ def test_stop_is_allowed_if_file_check_is_forwarded(simulator):
 @pytest.mark.parametrize("is_wrapped", [False, True])
 def test_stop_is_refused_if_executor_has_no_file_check(simulator, is_wrapped):
     executor = ForwardingExecutor(simulator, "file_damage")
-    with pytest.warns(RuntimeWarning, match="not verified"):
-        (refusal,) = list_refusals(ExecutorWrapper(executor) if is_wrapped else executor, FIRST)
+    (refusal,) = list_refusals(ExecutorWrapper(executor) if is_wrapped else executor, FIRST)
     assert "file-not-verified" in refusal.todo
 
 
@@ -79,9 +81,19 @@ def test_unfinished_file_check_refuses_only_stop_of_that_node(simulator):
     assert not list_refusals(executor, SECOND)
 
 
-def test_file_damage_warns_but_does_not_block_if_executor_has_no_file_check(simulator):
-    with pytest.warns(RuntimeWarning, match=FIRST):
-        assert file_damage(ForwardingExecutor(simulator, "file_damage"), Database.NB, FIRST) == ""
+def test_old_member_is_given_up_only_if_executor_has_file_check(simulator):
+    view, old_address = simulator.view(), simulator.spec.address(FIRST)
+    require_remaining_files(ForwardingExecutor(simulator), view, old_address)
+    with pytest.raises(StepFailed, match=f"failed to verify the nb file on {SECOND}"):
+        require_remaining_files(ForwardingExecutor(simulator, "file_damage"), view, old_address)
+
+
+def test_copy_is_accepted_only_if_executor_has_conversion_check(simulator):
+    view = simulator.view()
+    step = CheckCopy(Database.NB, FIRST, view.directory)
+    assert step.act(ForwardingExecutor(simulator), view).ok
+    with pytest.raises(StepFailed, match="cannot check the copy"):
+        step.act(ForwardingExecutor(simulator, "check_conversion"), view)
 
 
 @pytest.mark.parametrize(("state", "expected"), [(FileState.UNREAD, None), (FileState.DAMAGED, "error")])
