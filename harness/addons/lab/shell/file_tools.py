@@ -5,11 +5,13 @@ from __future__ import annotations
 import gzip
 import hashlib
 import posixpath
+import re
 import zlib
 from collections.abc import Mapping
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from functools import partial
+from itertools import count
 
 from harness.addons.lab.shell.filesystem import NoFile, as_bytes, as_prefix
 from harness.addons.lab.shell.interpreter import (
@@ -23,6 +25,8 @@ DISK_SIZE_KIB = 100 << 20
 
 GZIP_MAGIC = b"\x1f\x8b"
 """The magic number of a gzip file."""
+
+_MKTEMP_TEMPLATE = re.compile(r"(?P<prefix>.*?)(?P<random>X{3,})(?P<suffix>[^X/]*)")
 
 
 _FILE_OPTIONS = {
@@ -170,15 +174,29 @@ async def stat(call: ProgramCall) -> int:
 
 
 async def mktemp(call: ProgramCall) -> int:
-    options, _ = parse_options(call.name, call.words, "d|directory u|dry-run", ignored="p= t q|quiet tmpdir=? suffix=")
-    number = sum(name.startswith("tmp.") for name in call.shell.files.names("/tmp"))
-    path = f"/tmp/tmp.{number:010d}"
+    """Implement ``mktemp``. A counter replaces the random characters, so that runs are reproducible."""
+    options, templates = parse_options(
+        call.name, call.words, "d|directory u|dry-run p= tmpdir=? t suffix=", ignored="q|quiet"
+    )
+    template = templates[0] if templates else "tmp.XXXXXXXXXX"
+    match = _MKTEMP_TEMPLATE.fullmatch(template)
+    if match is None or len(templates) > 1:
+        return call.fail("too many templates" if match else f"too few X's in template '{template}'")
+    parent = ""
+    if not templates or options.keys() & {"p", "t", "tmpdir"}:
+        parent = options.get("p") or options.get("tmpdir") or call.shell.variables.get("TMPDIR") or "/tmp"
+    prefix, suffix = posixpath.join(parent, match["prefix"]), match["suffix"] + options.get("suffix", "")
+    candidates = (f"{prefix}{number:0{len(match['random'])}d}{suffix}" for number in count())
+    files = call.shell.files
+    path = next(candidate for candidate in candidates if not files.exists(candidate))
     if "u" in options:
         return call.write_lines([path])
+    if not files.is_folder(posixpath.dirname(path)):
+        return call.fail(f"failed to create '{path}': No such file or directory")
     if "d" in options:
-        call.shell.files.make_folder(path)
+        files.make_folder(path)
     else:
-        call.shell.files.write(path, b"")
+        files.write(path, b"")
     return call.write_lines([path])
 
 
