@@ -49,9 +49,9 @@ def install(
 
     Raise KubeError for an unknown node, and ValueError for an unknown placement.
     """
-    names = [
-        next((name for name, candidate in cluster.nodes.items() if candidate.address == node), node) for node in nodes
-    ]
+    # A node's name can be the address of another node, so names take precedence.
+    by_address = {candidate.address: name for name, candidate in cluster.nodes.items()}
+    names = [node if node in cluster.nodes else by_address.get(node, node) for node in nodes]
     for name in names:
         cluster.store.patch("Node", "", name, {"metadata": {"labels": dict([label])}})
     ips = ",".join(cluster.nodes[name].address for name in names) if node_ips is None else node_ips
