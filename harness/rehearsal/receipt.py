@@ -68,7 +68,7 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
-    def insufficiency_reason(self, min_coverage: str | None = None, *, every_fault: bool = True) -> str:
+    def insufficiency_reason(self, min_coverage: str | None = None) -> str:
         """Return why this receipt is not sufficient, or "" if it is.
 
         The rehearsal must have passed with every current fault type. Only the ``min_coverage`` :data:`FIRST_ROUND`
@@ -286,13 +286,6 @@ def describe_coverage(receipt: Receipt) -> str:
 def summarize(receipt: Receipt) -> str:
     """Return the receipt's verdict and coverage in one line."""
     return f"{receipt.verdict}: {describe_coverage(receipt)}"
-
-
-def omitted_faults_warning(receipt: Receipt) -> str:
-    """Return a warning that the rehearsal in ``receipt`` omitted some fault types, or "" if it omitted none."""
-    if not receipt.omitted_faults:
-        return ""
-    return f"the receipt predates the fault types {', '.join(receipt.omitted_faults)}"
 
 
 def check_matches_plan(receipt: Receipt, plan: Plan) -> None:

@@ -302,7 +302,7 @@ def test_short_rehearsal_is_incomplete_everywhere(project, options: tuple[str, .
     succeed("plan", "remove", NODE, "--backend", "sim", "-f", "plan.json")
     result = succeed("rehearse", "plan.json", *options, "--jobs", "1", "--report", "report")
     receipt = json.loads(Path("report/receipt.json").read_text())
-    assert (receipt["outcome"], receipt["verdict"]) == ("incomplete", "passed")
+    assert (receipt["outcome"], receipt["verdict"]) == ("incomplete", "incomplete")
     checked = ovnswap("rehearse", "plan.json", "--check", "report/receipt.json")
     for text in (result.stdout, checked.stdout, Path("report/report.txt").read_text()):
         assert "incomplete" in text

@@ -51,7 +51,6 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
-from harness.operations.replan import rehearsal_advice
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
@@ -132,7 +131,7 @@ _options = combine_options(
     ),
     click.option("--jobs", type=click.IntRange(1, 256), help="Number of worker processes. Default: one per CPU."),
     click.option(
-        "--time-budget", metavar="60s", help="Stop after this time (s, m or h), and report the completed runs."
+        "--time-budget", metavar="60s", help="Stop after this time (s, m or h). Exit with code 7 if runs remain."
     ),
     at_least_option,
     click.option(
@@ -257,7 +256,7 @@ def saved(
         with parsing_file(str(check)):
             loaded = receipt.load(TextFiles().read(str(check), "--check"), str(check))
             receipt.check_matches_plan(loaded, plan)
-        context.exit(_report_receipt(loaded, RehearseOptions.from_params(context.params).at_least))
+        context.exit(rehearsal_output.report_receipt(loaded, RehearseOptions.from_params(context.params).at_least))
     if plan is not None and verb:
         raise BadInput("--verb has no effect with a saved plan", why="the plan has a verb", todo="remove the option")
     if plan is not None and not node:
@@ -266,19 +265,6 @@ def saved(
     from harness.cli.inputs.runbooks import SelectedRunbook
 
     _rehearse(context, None, runbook=SelectedRunbook(text.encode(), name, node, verb or "", plan=plan), file=file)
-
-
-def _report_receipt(loaded: receipt.Receipt, min_coverage: str | None) -> ExitCode:
-    """Implement ``--check``: print whether a saved rehearsal result is sufficient, and return the exit code."""
-    if reason := loaded.insufficiency_reason(min_coverage or receipt.ALL, every_fault=min_coverage is not None):
-        result = "failed" if loaded.verdict == "failed" else "rejected"
-        write(f"{result}: {receipt.describe_coverage(loaded)}", None)
-        print_message(f"ovnswap: the receipt is not sufficient: {reason} -> {rehearsal_advice(loaded)}")
-        return ExitCode.FAILED
-    write(receipt.summarize(loaded), None)
-    if warning := receipt.omitted_faults_warning(loaded):
-        print_message(f"warning: {warning}")
-    return ExitCode.OK
 
 
 def _rehearse(
@@ -394,7 +380,8 @@ def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOri
     from harness.cli._export_rehearsal import check_export
 
     case = check_export(request.case)
-    code = rehearsal_output.run(replace(request, case=case), options, origin)
+    omission = "" if case.export else "the lab cannot execute the export"
+    code = rehearsal_output.run(replace(request, case=case, omission=omission), options, origin)
     return ExitCode.INCONCLUSIVE if code is ExitCode.OK and case.export is None else code
 
 
@@ -476,7 +463,9 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             if options.form == "json"
             else "\n".join(script_campaign.format_script_results(file, results))
         )
-        code = apply_min_coverage(results.exit_code, results.coverage_level, options.at_least)
+        code = apply_min_coverage(
+            results.exit_code, results.coverage_level, options.at_least, is_cut_short=results.is_cut_short
+        )
     write(_add_releases(text, case.spec.versions, options), options.path)
     if options.is_one_run and code is ExitCode.FAILED:
 
