@@ -27,6 +27,8 @@ v1.14.26 have the pre-vote fix of OVS 3.3.8, but may lack the two other Raft fix
 NEWEST_KUBE_OVN = ("v1.14.41", "v1.15.24", "v1.16.2")
 """The newest release of each maintained Kube-OVN branch whose source was compared with ovnswap's model."""
 OLDEST_KUBE_OVN = "v1.10.0"
+DEFAULT_KUBERNETES = (1, 36)
+"""The Kubernetes release of a lab for which none is stated."""
 NEWEST_KUBERNETES = (1, 37)
 """The newest Kubernetes release whose source was compared with ovnswap's model."""
 

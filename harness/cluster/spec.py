@@ -15,7 +15,7 @@ from harness.cluster.tls import find_real_tls
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
 
-TODAY = Versions(kubernetes=(1, 36), kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
+TODAY = Versions(kube_ovn=NEWEST_KUBE_OVN[-1], ovs=ovs_patch_release(NEWEST_KUBE_OVN[-1]))
 """The newest examined releases. Every lab runs them unless the user or the input states others."""
 
 _UNSET_VERSIONS = replace(TODAY)

@@ -16,6 +16,7 @@ from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_source import FileSource
 from harness.cluster.helm_annotations import HelmAnnotations
+from harness.cluster.kube_ovn_releases import DEFAULT_KUBERNETES
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
 from harness.cluster.logs.lines import Message
@@ -476,7 +477,7 @@ class NodeFiles:
 class Versions:
     """The versions of Kubernetes (major, minor), Kube-OVN ("" if unknown) and ovsdb-server's OVS."""
 
-    kubernetes: tuple[int, int] = (1, 20)
+    kubernetes: tuple[int, int] = DEFAULT_KUBERNETES
     kube_ovn: str = ""
     ovs: str = ""
 
@@ -487,6 +488,10 @@ class Versions:
         """
         options = {"--kubernetes": ".".join(map(str, self.kubernetes)), "--kube-ovn": self.kube_ovn}
         return options | ({"--ovs": self.ovs} if ovs else {})
+
+
+UNKNOWN_VERSIONS = Versions(kubernetes=(1, 20))
+"""The versions in a view whose input shows none. No feature may be assumed, so Kubernetes is the oldest supported."""
 
 
 class Remark(NamedTuple):
@@ -544,7 +549,7 @@ class ClusterView:
     pods: tuple[Pod, ...]
     workloads: tuple[Workload, ...]
     reports: tuple[Report, ...]
-    versions: Versions = field(default_factory=Versions)
+    versions: Versions = UNKNOWN_VERSIONS
     unknown: frozenset[Fact] = frozenset()
     northd_probe_ms: int | None = field(default=None, repr=False, compare=False, kw_only=True)
     remarks: tuple[Remark, ...] = ()

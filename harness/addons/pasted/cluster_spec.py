@@ -40,6 +40,7 @@ from harness.cluster.spec import (
     with_installation,
 )
 from harness.cluster.version_overrides import override_versions
+from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput, Refused
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
@@ -360,7 +361,7 @@ def _resolve_versions(
     cluster: ParsedCluster, options: LabOverrides, assumptions: list[str], read_defaults: Callable[[], Versions]
 ) -> Versions:
     """Return each version from the options, or else from the files, or else the default one."""
-    seen = Versions()
+    seen = UNKNOWN_VERSIONS
     if cluster.view is not None:
         seen = replace(cluster.view.versions, kube_ovn=select_simulated_release(cluster.view))
     known = {"kubernetes": cluster.has_fact(Fact.KUBERNETES), "kube_ovn": bool(seen.kube_ovn), "ovs": bool(seen.ovs)}

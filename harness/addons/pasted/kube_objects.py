@@ -16,10 +16,11 @@ from typing import Any, TypeVar
 from harness.addons.pasted.field_paths import MissingField, with_paths
 from harness.addons.pasted.kubectl_tables import NodeRow, PodRow
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster import CENTRAL, Versions, Workload, kube_objects
+from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
 from harness.cluster.names import MONITOR
 from harness.cluster.object_names import is_label, is_object_name
+from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
 
 Object = Mapping[str, Any]
@@ -312,7 +313,7 @@ def as_node(found: ParsedObject) -> NodeRow:
     # A Node has neither a version nor conditions until its kubelet has registered. The oldest release is then assumed.
     kubelet = item["status"]["nodeInfo"]["kubeletVersion"]
     version = re.match(r"v?(\d{1,3})\.(\d{1,3})", kubelet)
-    release = (int(version[1]), int(version[2])) if version is not None else Versions().kubernetes
+    release = (int(version[1]), int(version[2])) if version is not None else UNKNOWN_VERSIONS.kubernetes
     if kubelet and kube_objects.find_condition(item, "Ready") is None:
         raise MissingField("status.conditions[type=Ready]")
     for address in internal or [None]:

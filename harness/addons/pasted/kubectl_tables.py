@@ -12,9 +12,10 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from harness.addons.pasted.transcript import CommandSection, InputLocation
-from harness.cluster import CENTRAL, Node, Pod, Versions
+from harness.cluster import CENTRAL, Node, Pod
 from harness.cluster.addresses import is_ip
 from harness.cluster.object_names import is_label, is_namespace, is_object_name
+from harness.cluster.view import UNKNOWN_VERSIONS
 
 NODES_COMMAND = "kubectl get node -o wide --show-labels"
 MAX_WRAPPED_ROWS = 40
@@ -394,7 +395,7 @@ def described_nodes(section: CommandSection) -> Iterator[NodeRow]:
             is_cordoned = fields.get("Unschedulable:") == "true"
             node = Node(match["name"], fields["InternalIP:"], {}, fields["Ready"] == "True", is_cordoned)
             release = re.match(r"v(\d+)\.(\d+)", fields.get("Kubelet Version:", ""))
-            numbers = (int(release[1]), int(release[2])) if release is not None else Versions().kubernetes
+            numbers = (int(release[1]), int(release[2])) if release is not None else UNKNOWN_VERSIONS.kubernetes
             source = section.source(section.line + section.text.count("\n", 0, match.start()))
             yield NodeRow(source, node, False, numbers, None)
 

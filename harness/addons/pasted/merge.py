@@ -51,6 +51,7 @@ from harness.cluster.rollout_order import COST_SINCE
 from harness.cluster.start_failure import PodLog
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.template_changes import mark_pods_behind
+from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
@@ -144,7 +145,7 @@ def merge_facts(
     # If the input does not show the Kubernetes version, use that of the oldest kubelet. This is only a lower bound,
     # because the control plane may be newer (Kubernetes version skew policy). The version therefore counts as known
     # only if it already supports pod-deletion-cost.
-    release = min((row.kubernetes for row in rows), default=Versions().kubernetes)
+    release = min((row.kubernetes for row in rows), default=UNKNOWN_VERSIONS.kubernetes)
     known = {
         Fact.NODE_IPS: bool(addresses),
         Fact.CLIENTS: clients_seen,
