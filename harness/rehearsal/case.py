@@ -5,6 +5,7 @@ A case is small and contains only plain values, so it can be sent to a worker, s
 
 from __future__ import annotations
 
+import json
 import re
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -58,7 +59,7 @@ class PlannedFault:
     position: Position
     trouble: str
     node: str = ""
-    tolerance: int = field(default=0, repr=False)  # The order of the runs is derived from repr() and must not change.
+    tolerance: int = field(default=0, repr=False)
     delay: float = field(default=0.0, repr=False)
     """The simulated seconds by which a fault follows a script's change. Only the gate sets it, in a baseline's runs."""
 
@@ -121,6 +122,15 @@ class Case:
     def source(self) -> ScheduleSource:
         releases = tuple(self.spec.versions.options().values())
         return ScheduleSource(self.seed, self.depth, self.edits, self.turns, releases)
+
+    @property
+    def identity(self) -> str:
+        """The text from which digests and samples of runs are derived. It has the values of a replay command."""
+        cluster = [self.spec.node_names(), self.spec.members, self.spec.begin, self.spec.leaders, self.moved]
+        faults = [(str(fault), fault.delay) for fault in self.hits]
+        return json.dumps(
+            [self.wanted.arguments, cluster, faults, str(self.source), self.mutation, self.pace, self.core]
+        )
 
     def tape(self) -> Tape:
         """Create the source of this case's random choices, such as delays and event order, for one run."""

@@ -79,7 +79,7 @@ class RerunSample:
 
 
 def _sort_key(case: Case) -> bytes:
-    return hashlib.sha256(repr(case).encode()).digest()
+    return hashlib.sha256(case.identity.encode()).digest()
 
 
 def should_repeat(summary: RunSummary) -> bool:

@@ -9,6 +9,7 @@ no fault is active.
 from __future__ import annotations
 
 import hashlib
+import json
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -586,9 +587,7 @@ class RehearsalRun:
             without=self._timeline.seconds_without_quorum,
             lowest=self._timeline.lowest_tolerance,
             story=self._event_log() if tell or verdict in FAILING_VERDICTS else (),
-            digest=hashlib.sha256(repr((self._tape.taken, self._event_log(), undelayed.writes)).encode()).hexdigest()[
-                :16
-            ],
+            digest=self._compute_digest(undelayed),
             cpu=time.process_time() - began,
             broken=tuple(self._injector.monitor.violations),
             moments=self._injector.fault_contexts,
@@ -615,6 +614,11 @@ class RehearsalRun:
     def _create_explainer(self) -> FailureExplainer:
         is_python = is_python_procedure(self._case.wanted.procedure)
         return FailureExplainer(self._oracle.observer, names_step_classes=is_python)
+
+    def _compute_digest(self, history: History) -> str:
+        """Return a fingerprint of the run's random choices, events and writes."""
+        writes = [(write.database.value, write.row, write.invoked, write.acknowledged) for write in history.writes]
+        return hashlib.sha256(json.dumps([self._tape.taken, self._event_log(), writes]).encode()).hexdigest()[:16]
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
         lab_events = find_optional_method(self._lab, EventLog.told)

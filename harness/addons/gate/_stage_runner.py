@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -296,7 +297,7 @@ class StageRunner:
             for stage, variant, run in self._runs
         ]
         return PullRequestResult(
-            cases_digest=hashlib.sha256(repr(cases).encode()).hexdigest()[:16],
+            cases_digest=hashlib.sha256(json.dumps(cases).encode()).hexdigest()[:16],
             uses_fixed_list=self._settings.uses_fixed_list,
             has_missing_runs=bool(self._lost),
             has_ended_early=False,

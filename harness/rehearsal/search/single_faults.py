@@ -126,10 +126,15 @@ def pseudorandom_order(cases: Sequence[Case]) -> list[Case]:
 def _sort_key(case: Case) -> bytes:
     """Return the pseudorandom sort key of ``case``.
 
-    The hashed text uses the former class name ``Hit``, so that the order stays the same as in the first release.
+    Do not change the hashed text. It decides which faults ``--runs N`` tests, and so the result of a user's CI job.
     """
-    text = repr((case.seed, case.hits)).replace("PlannedFault(", "Hit(")
-    return hashlib.sha256(text.encode()).digest()
+    faults = [
+        f"Hit(step={fault.step}, position=<Position.{fault.position.value.upper()}: '{fault.position.value}'>, "
+        f"trouble='{fault.trouble}', node='{fault.node}')"
+        for fault in case.hits
+    ]
+    listed = f"{faults[0]}," if len(faults) == 1 else ", ".join(faults)
+    return hashlib.sha256(f"({case.seed}, ({listed}))".encode()).digest()
 
 
 def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[Case]:

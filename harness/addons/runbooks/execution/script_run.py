@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import math
 import re
 import shutil
@@ -431,7 +432,7 @@ class ScriptRun:
             without=_seconds_at_tolerance(recording, NO_QUORUM_MARGINS),
             lowest=lowest,
             story=self.event_log,
-            digest=hashlib.sha256(repr((case, self.event_log)).encode()).hexdigest()[:16],
+            digest=hashlib.sha256(json.dumps([case.identity, self.event_log]).encode()).hexdigest()[:16],
             cpu=0.0,
             skipped_command=self.describe_skipped_command(),
             switch_restarts=self.judged.switch_restarts,
