@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any
 
@@ -50,13 +50,34 @@ class Check:
     forbids_all: bool = False
 
     def as_dict(self) -> dict[str, Any]:
-        return asdict(self)
+        return {
+            "id": self.id,
+            "verdict": self.verdict,
+            "seen": self.seen,
+            "why": self.why,
+            "todo": self.todo,
+            "commands": self.commands,
+            "evidence": self.evidence,
+            "hosts": self.hosts,
+            "databases": self.databases,
+            "forbids_all": self.forbids_all,
+        }
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> Check:
-        """Load the output of :meth:`as_dict`, also from an older release. Raise TypeError for unknown keys."""
-        values: dict[str, Any] = {key: tuple(v) if isinstance(v, list) else v for key, v in data.items()}
-        return cls(**values)
+        """Load the output of :meth:`as_dict`. Raise KeyError if a field without a default is missing."""
+        return cls(
+            id=data["id"],
+            verdict=data["verdict"],
+            seen=data["seen"],
+            why=data.get("why", ""),
+            todo=data.get("todo", ""),
+            commands=tuple(data.get("commands", ())),
+            evidence=tuple(data.get("evidence", ())),
+            hosts=tuple(data.get("hosts", ())),
+            databases=tuple(data.get("databases", ())),
+            forbids_all=data.get("forbids_all", False),
+        )
 
     @property
     def one_line_fix(self) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -266,8 +266,18 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
             stalls = {
                 db.value: round(history.longest_stall_starting_within(db, step.started, until), 3) for db in DATABASES
             }
-        fields = {name: value for name, value in asdict(step).items() if name != "commands"}
-        steps.append({**fields, "stallSeconds": stalls})
+        steps.append(
+            {
+                "number": step.number,
+                "title": step.title,
+                "started": step.started,
+                "ended": step.ended,
+                "outcome": step.outcome,
+                "reply": step.reply,
+                "step": step.step,
+                "stallSeconds": stalls,
+            }
+        )
     client: dict[str, Any] = {}
     if history is not None and not probe_failure(history):
         for database in DATABASES:
@@ -276,13 +286,14 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         client["probeIntervalSeconds"] = history.interval if isinstance(history, ProbeHistory) else None
         client["unmeasuredSeconds"] = round(history.unmeasured, 3) if isinstance(history, ProbeHistory) else 0.0
         client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked_databases)}
+    unfinished = end.unfinished_change if end is not None else None
     final_state = end and {
         "members": {name: list(members) for name, members in end.members.items()},
         "leaders": dict(end.leaders),
         "problems": list(end.problems),
         "violations": list(end.violations),
         "inOrder": not (end.problems or end.violations or end.lost),
-        "unfinishedChange": end.unfinished_change and asdict(end.unfinished_change),
+        "unfinishedChange": unfinished and {"description": unfinished.description, "advice": unfinished.advice},
     }
     return {
         "apiVersion": API_VERSION,
@@ -301,7 +312,10 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "client": client or None,
         "lowestMargin": dict(run.lowest_tolerance),
         "switchRestarts": serialize_restarts(run.switch_restarts),
-        "unplannedStops": [{**asdict(stop), "cause": stop.cause.value} for stop in run.unplanned_stops],
+        "unplannedStops": [
+            {"node": stop.node, "pod": stop.pod, "cause": stop.cause.value, "step": stop.step, "at": stop.at}
+            for stop in run.unplanned_stops
+        ],
         "unlistedLeader": [
             {"from": round(period.start, 3), "until": round(period.end, 3), "seen": period.problem}
             for period in run.unlisted_periods

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster.addresses import host_of, split_list
@@ -107,6 +108,20 @@ class IncompleteChange:
     @property
     def is_reservation(self) -> bool:
         return bool(self.release)
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the form for JSON output."""
+        return {
+            "seen": self.seen,
+            "command": self.command,
+            "more": self.more,
+            "live": self.live,
+            "nodes": self.nodes,
+            "first": self.first,
+            "commands": self.commands,
+            "goes_on": self.goes_on,
+            "release": self.release,
+        }
 
 
 @dataclass(frozen=True, slots=True)

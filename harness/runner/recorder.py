@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import asdict, replace
+from dataclasses import replace
 from itertools import pairwise
 
 from harness.cluster import DATABASES, ClusterView, Database
@@ -77,7 +77,9 @@ class RunRecorder:
                 if not lane or replace(lane[-1], at=view.at) != now:
                     lane.append(now)
                     server = {"database": database.value, "node": node, "host": self._hosts.get(node, "")}
-                    self._note("server", **server, **asdict(now))
+                    self._note(
+                        "server", **server, at=now.at, role=now.role, term=now.term, sid=now.sid, members=now.members
+                    )
             if not self.has_quorum_events:
                 sample = sample_from_view(view, database)
                 self._record_margin(view.at, database, sample.margin if sample is not None else None)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from harness.addons.lab.shell.interpreter import ProgramCall
@@ -49,6 +49,10 @@ class Stub:
             return f"#!/usr/bin/env python3\nprint({self._text!r}, end='')\n"
         header = _SHELL_SOURCE if for_sandbox else "#!/bin/bash\n"
         return f"{header}printf %s {shlex.quote(self._text)}\n"
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the form for JSON output."""
+        return {"name": self.name, "output": self.output}
 
 
 _selected: ContextVar[tuple[Stub, ...]] = ContextVar("stubs", default=())

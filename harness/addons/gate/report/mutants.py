@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
 from typing import Any
 
 from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
@@ -70,7 +69,7 @@ def mutants_data(scores: Sequence[MutationScore]) -> dict[str, Any]:
         "apiVersion": API_VERSION,
         "kind": "MutationScore",
         "asked": MIN_SCORE_PERCENT,
-        "stubs": [asdict(stub) for stub in get_stubs()],
+        "stubs": [stub.as_dict() for stub in get_stubs()],
         "subjects": [
             {
                 "subject": score.label,

@@ -642,7 +642,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "verdict": result.verdict,
         "way": result.way or None,
         "bashCheck": serialize_bash_check(result.bash_check),
-        "stubs": [asdict(stub) for stub in result.subject.stubs],
+        "stubs": [stub.as_dict() for stub in result.subject.stubs],
         "notRun": result.not_run_reason or None,
         "refused": [asdict(command) for command in result.refused],
         "reasons": list(result.reasons),
@@ -703,7 +703,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         if result.baseline_metrics is not None
         else None,
         "pullRequest": _pull_request_data(result),
-        "findings": [asdict(finding) for finding in result.findings],
+        "findings": [finding.as_dict() for finding in result.findings],
         "stories": [_failure_data(result, failure) for failure in result.failures],
         "tolerated": [_failure_data(result, failure) for failure in result.tolerated_failures],
     }

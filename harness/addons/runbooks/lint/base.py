@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from harness.addons.runbooks.reader import Runbook
 from harness.cluster import CENTRAL, ClusterView
@@ -44,6 +44,19 @@ class LintFinding:
     why: str
     fact: str
     fix: str
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the form for JSON output."""
+        return {
+            "rule": self.rule,
+            "level": self.level,
+            "file": self.file,
+            "line": self.line,
+            "seen": self.seen,
+            "why": self.why,
+            "fact": self.fact,
+            "fix": self.fix,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -80,10 +79,10 @@ def lint_report_data(
             | {"run": bool(procedure.changes), "way": procedure.way if procedure.exported is None else None}
             for procedure in runbooks
         ],
-        "stubs": [asdict(stub) for stub in get_stubs()],
+        "stubs": [stub.as_dict() for stub in get_stubs()],
         "kubeOvnReleases": list(releases),
         "inconclusiveReason": inconclusive_reason or None,
-        "findings": [asdict(finding) for finding in findings],
+        "findings": [finding.as_dict() for finding in findings],
     }
 
 
