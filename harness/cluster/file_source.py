@@ -9,7 +9,7 @@ class FileSource(Enum):
     """The origin of a :class:`harness.cluster.NodeFiles`.
 
     ``VERIFIED``: an executor, or output of node-files.sh whose checksum matches. The list is complete.
-    ``UNCHECKED``: consistent output of node-files.sh that has no checksum, as in ovnswap 0.4 and earlier.
+    ``UNCHECKED``: consistent output of node-files.sh that has no checksum.
     ``LISTING``: the output of ``ls``. It shows that a file exists, but a lost line would go unnoticed.
     """
 

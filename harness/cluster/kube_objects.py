@@ -211,7 +211,7 @@ def container_environment(pod_spec: Object, container: str) -> dict[str, str]:
 def sets_version_compatibility(container: Object) -> bool | None:
     """Return whether OVN_VERSION_COMPATIBILITY has a value in ``container``, or None if the object does not show it.
 
-    The value may come from a ConfigMap or a Secret. Cluster files saved by older releases also omit most variables,
+    The value may come from a ConfigMap or a Secret. A cluster file may also omit most variables,
     including POD_IP, which every installation defines. If POD_IP is present, the list is complete, and a missing
     variable is really unset.
     """

@@ -11,12 +11,12 @@ import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.migrations.run_records import upgrade_run_record
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""
@@ -41,6 +41,13 @@ LEASE, ANNOTATION = "ovnswap", "ovnswap/runs"
 MAX_RECORDS = 10
 """The number of runs stored in the cluster. An object's annotations are limited to 256 KiB in total."""
 
+_KEY = "key"
+
+
+def _stored(key: str, *, default: Any) -> Any:
+    """Declare a field that is stored as ``key``. Never change a key: ``plan.sh`` and other versions share the Lease."""
+    return field(default=default, metadata={_KEY: key})
+
 
 @dataclass(frozen=True, slots=True)
 class RunRecord:
@@ -52,82 +59,84 @@ class RunRecord:
     nodes before the run. ``backups`` lists the backup files that the run created on ``host``.
     """
 
-    run_id: str
-    verb: str
-    node: str
-    spare: str = ""
-    procedure: str = "guarded"
-    accept_stall: bool = False
-    at_once: int = 0
-    command: str = ""
-    digest: str = ""
-    who: str = ""
-    host: str = ""
-    journal: str = ""
-    members: tuple[str, ...] = ()
-    began: str = ""
-    ended: str = ""
-    state: str = RUNNING
-    step: str = ""
-    safe: bool = False
-    said: str = ""
-    backups: tuple[str, ...] = ()
-    gone: tuple[str, ...] = ()
+    run_id: str = field(metadata={_KEY: "run_id"})
+    verb: str = field(metadata={_KEY: "verb"})
+    node: str = field(metadata={_KEY: "node"})
+    spare: str = _stored("spare", default="")
+    procedure: str = _stored("procedure", default="guarded")
+    accept_stall: bool = _stored("accept_stall", default=False)
+    at_once: int = _stored("at_once", default=0)
+    command: str = _stored("command", default="")
+    digest: str = _stored("digest", default="")
+    who: str = _stored("who", default="")
+    host: str = _stored("host", default="")
+    journal: str = _stored("journal", default="")
+    members: tuple[str, ...] = _stored("members", default=())
+    began: str = _stored("began", default="")
+    ended: str = _stored("ended", default="")
+    state: str = _stored("state", default=RUNNING)
+    step: str = _stored("step", default="")
+    safe: bool = _stored("safe", default=False)
+    said: str = _stored("said", default="")
+    backups: tuple[str, ...] = _stored("backups", default=())
+    gone: tuple[str, ...] = _stored("gone", default=())
     """The members that a recovery treats as permanently lost."""
-    from_kubernetes: bool = False
+    from_kubernetes: bool = _stored("from_kubernetes", default=False)
     """Whether the removal also removes the node from Kubernetes."""
-    mend: bool = False
+    mend: bool = _stored("mend", default=False)
     """Whether the run also fixes inconsistencies left by an incomplete change."""
-    back: bool = False
+    back: bool = _stored("back", default=False)
     """Whether the run rolls back an earlier run. This includes resuming an interrupted rollback."""
-    node_address: str = ""
-    """The address of ``node``, by which the run can continue if the Node object is deleted. Older records lack it."""
-    spare_address: str = ""
+    node_address: str = _stored("node_address", default="")
+    """The address of ``node``, by which the run can continue if the Node object is deleted. It may be unknown."""
+    spare_address: str = _stored("spare_address", default="")
     """The address of the new node of a replacement, by which a rollback can remove it if its Node object is deleted."""
-    defer_ovs_restart: bool = False
+    defer_ovs_restart: bool = _stored("defer_ovs_restart", default=False)
     """Whether the run was started with ``--defer-ovs-restart``."""
-    backup_digest: str = ""
+    backup_digest: str = _stored("backup_digest", default="")
     """The SHA-256 checksum of the backup that a restore uses."""
-    method: str = ""
+    method: str = _stored("method", default="")
     """The method of a restore. It is empty if the run does not record its progress, like an exported script."""
-    old_cluster_id: str = ""
+    old_cluster_id: str = _stored("old_cluster_id", default="")
     """The cluster ID of the restored database before the restore."""
-    old_log_index: int = 0
+    old_log_index: int = _stored("old_log_index", default=0)
     """The last log index of that cluster before the restore."""
-    has_changed_files: bool = False
+    has_changed_files: bool = _stored("has_changed_files", default=False)
     """Whether a restore has started to set the old files aside."""
-    unconfirmed: tuple[str, ...] = ()
+    unconfirmed: tuple[str, ...] = _stored("unconfirmed", default=())
     """The databases whose data the run has started to replace, with an unknown outcome."""
-    installed: tuple[str, ...] = ()
+    installed: tuple[str, ...] = _stored("installed", default=())
     """The databases whose data the run has replaced, each in the form ``DATABASE=CLUSTER_ID``."""
-    has_restarted: bool = False
+    has_restarted: bool = _stored("has_restarted", default=False)
     """Whether servers may have run, and accepted writes, since the files were replaced."""
-    steps_from: str = ""
+    steps_from: str = _stored("steps_from", default="")
     """The user's procedure to which ``pending_steps`` belong. It is empty if the run does not record them."""
-    pending_steps: tuple[str, ...] = ()
+    pending_steps: tuple[str, ...] = _stored("pending_steps", default=())
     """The procedure's own steps that have not finished, each as JSON. A command has only its title."""
-    is_cleaned_up: bool = False
+    is_cleaned_up: bool = _stored("is_cleaned_up", default=False)
     """Whether an abort has started the procedure's cleanup steps."""
-    effect: str = ""
-    """How far the run, or a run that it continues, has changed the cluster. Older records and ``plan.sh`` lack it."""
-    gone_but_ready: tuple[str, ...] = ()
+    effect: str = _stored("effect", default="")
+    """How far the run, or a run that it continues, has changed the cluster. ``plan.sh`` does not record it."""
+    gone_but_ready: tuple[str, ...] = _stored("gone_but_ready", default=())
     """The entries of ``gone`` whose nodes were Ready when the run started, so that only their files were given up."""
-    is_named_by_address: bool = False
-    """Whether ``node`` is the name of a Node object although it equals ``node_address``. Older records lack it."""
+    is_named_by_address: bool = _stored("is_named_by_address", default=False)
+    """Whether ``node`` is the name of a Node object although it equals ``node_address``."""
+    unknown_fields: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
+    """The keys that another operator's newer ovnswap has stored. They must survive when this one rewrites the Lease."""
 
     @property
     def is_address_only(self) -> bool:
         """Whether ``node`` is only the address of a member whose Node object was deleted."""
-        if self.is_named_by_address:
-            return False
-        if self.node_address:
-            return self.node == self.node_address
-        return is_ip(self.node)  # Older records have no field that decides this.
+        return bool(self.node) and self.node == self.node_address and not self.is_named_by_address
 
     @property
     def progress(self) -> dict[str, Any]:
-        """The fields that a resumed restore or recovery inherits."""
-        return {name: getattr(self, name) for name in _PROGRESS_FIELDS}
+        """The fields that a resumed restore or recovery inherits, by their stored keys."""
+        return {key: getattr(self, _FIELD_NAMES[key]) for key in _PROGRESS_KEYS}
+
+    def with_progress_of(self, earlier: RunRecord) -> RunRecord:
+        """Return a copy with the :attr:`progress` of the run ``earlier``."""
+        return replace(self, **{_FIELD_NAMES[key]: value for key, value in earlier.progress.items()})
 
     @property
     def replaced_databases(self) -> tuple[str, ...]:
@@ -166,14 +175,16 @@ class RunRecord:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the non-empty fields, in the form that :func:`from_dict` accepts."""
-        return {key: value for key, value in asdict(self).items() if value not in ("", (), 0, False)}
+        values = {key: getattr(self, name) for key, name in _FIELD_NAMES.items()}
+        return {**{key: value for key, value in values.items() if value not in ("", (), 0)}, **self.unknown_fields}
 
 
-_FIELD_NAMES = frozenset(field.name for field in fields(RunRecord))
-_LIST_FIELDS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps", "gone_but_ready")
+_FIELD_NAMES = {item.metadata[_KEY]: item.name for item in fields(RunRecord) if item.metadata}
+"""The Python name of each field, by its stored key."""
+_LIST_KEYS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps", "gone_but_ready")
 _PREPARATION_STEP = re.compile(r"[1-4]/\d+ (check nb and sb|back up|check that the copy|clear the files) ")
-"""Matches the first steps of a guarded plan, which change no member, as stored by releases without ``effect``."""
-_PROGRESS_FIELDS = (
+"""Matches the first steps of a guarded plan, which change no member, as ``plan.sh`` stores them."""
+_PROGRESS_KEYS = (
     "backup_digest",
     "method",
     "old_cluster_id",
@@ -186,11 +197,15 @@ _PROGRESS_FIELDS = (
 
 
 def from_dict(data: Mapping[str, Any]) -> RunRecord:
-    """Load a record, ignoring fields from later releases. Raise ValueError or TypeError if it is invalid."""
-    given: dict[str, Any] = {
-        key: tuple(value) if key in _LIST_FIELDS else value for key, value in data.items() if key in _FIELD_NAMES
-    }
-    return RunRecord(**given)
+    """Load a record, including its unknown keys. Raise ValueError or TypeError if it is invalid."""
+    known: dict[str, Any] = {}
+    unknown = {}
+    for key, value in upgrade_run_record(data).items():
+        if key in _FIELD_NAMES:
+            known[_FIELD_NAMES[key]] = tuple(value) if key in _LIST_KEYS else value
+        else:
+            unknown[key] = value
+    return RunRecord(**known, unknown_fields=unknown)
 
 
 def dump(records: Iterable[RunRecord]) -> str:
@@ -244,7 +259,7 @@ def unfinished(records: Iterable[RunRecord]) -> RunRecord | None:
     """Return the latest run that can be resumed or rolled back, or None.
 
     An unfinished run is ignored if a later run completed a membership change. The earlier run can still be recorded as
-    unfinished then, because plan.sh and older releases of ovnswap do not mark it as ``continued``. A run that has
+    unfinished then, because plan.sh does not mark it as ``continued``. A run that has
     replaced a database is never ignored, because a membership change does not delete the outdated ports.
     """
     is_superseded = False

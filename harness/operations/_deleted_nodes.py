@@ -11,7 +11,7 @@ from harness.procedures.planning import lookup
 
 
 def with_inferred_address(record: RunRecord, view: ClusterView) -> RunRecord:
-    """Return ``record`` with the address of its deleted old node, which earlier releases did not store.
+    """Return ``record`` with the address of its deleted old node, if the record lacks it.
 
     The address is inferred only if exactly one address in use has no Node, and no other recorded member lost its Node.
     A run with ``--reconcile`` is excluded, because it may have started with other addresses that had no Node.

@@ -65,7 +65,7 @@ def classify_without_plan(record: RunRecord, view: ClusterView) -> RunState | No
 def update_record(record: RunRecord, view: ClusterView) -> RunRecord:
     """Return ``record`` with the arguments that continue it, now that nodes may have been deleted or have returned."""
     if record.is_address_only and view.node(record.node) is not None:
-        record = replace(record, is_named_by_address=True)  # Releases before 0.9.0 did not store this field.
+        record = replace(record, is_named_by_address=True)  # A Node has that name, so it is not deleted.
     record = without_outdated_copy(with_inferred_address(record, view), view)
     return without_returned_nodes(record, view)
 

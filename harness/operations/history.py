@@ -30,7 +30,6 @@ from harness.procedures.advice_tags import NeedsAccess
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
-from harness.procedures.steps.legacy_titles import is_step_named_in
 from harness.report.status import IncompleteChange
 from harness.runner import journal
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
@@ -216,7 +215,7 @@ def _find_obstacle(record: RunRecord, view: ClusterView, read_files: FileInspect
             return Remedy.from_check(RemedyFinder(view, read_files, begun=True).add_remedy(check))
     if plan.refusals:
         return None
-    timed_out = (step for step in plan.steps if step.read_only and is_step_named_in(step, record.said))
+    timed_out = (step for step in plan.steps if step.read_only and f"{step.title}: " in record.said)
     return Remedy("") if any(step.pending(view) for step in timed_out) else None
 
 
@@ -317,7 +316,7 @@ _REQUIRED_KEYS = {
     "server": {"at", "database", "node", "host", "role", "term", "sid", "members"},
     "margin": {"at", "database", "servers"},
 }
-"""The keys that each type of journal event has in every release. An event without them was truncated or edited."""
+"""The keys that each type of journal event has. An event without them was truncated or edited."""
 
 
 def read_events(path: Path) -> tuple[list[dict[str, Any]], int]:
@@ -350,25 +349,11 @@ def last_record(events: Sequence[Event], path: Path, untold: Event = MappingProx
     for event in after:
         if event["event"] == "progress" and isinstance(event.get("progress"), dict):
             values |= event["progress"]
-    if "verb" not in start_event:
-        values |= _infer_operation(after)
     try:
-        record = run_record.from_dict(values)
+        record = run_record.from_dict(values | _read_progress(start_event, after))
     except (TypeError, ValueError):
         return None
-    return run_record.from_dict({**record.as_dict(), **_read_progress(start_event, after)})
-
-
-def _infer_operation(events: Sequence[Event]) -> dict[str, str]:
-    """Infer the operation and its nodes from the label steps, because the first release did not record them."""
-    steps = [event["step"] for event in events if event["event"] == "step" and isinstance(event.get("step"), dict)]
-    old = next((str(step["node"]) for step in steps if step.get("step") == "Unlabel"), "")
-    new = next((str(step["node"]) for step in steps if step.get("step") == "Label"), "")
-    if old and new:
-        return {"verb": "replace", "node": old, "spare": new}
-    if old or new:
-        return {"verb": "remove" if old else "add", "node": old or new}
-    return {}
+    return replace(record, unknown_fields={})  # The other keys belong to the event, and stay in the journal.
 
 
 def _read_progress(start_event: Event, after: Sequence[Event]) -> dict[str, str]:

@@ -22,7 +22,6 @@ from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.steps import FoundCluster
-from harness.procedures.steps.legacy_titles import find_step_number
 from harness.runner import Progress
 from harness.runner.runner import is_change
 from harness.runner.write_probe import probe_failure
@@ -89,7 +88,7 @@ class RunControl:
         self.conditions = conditions
         self._notify = say
         until = conditions.until
-        last = int(until) if until.isdecimal() else find_step_number(plan.steps, until)
+        last = int(until) if until.isdecimal() else _find_step_number(plan, until)
         if until and (last is None or not 1 <= last <= len(plan.steps)):
             seen = f"--until {conditions.until}: the plan has no such step"
             raise BadInput(seen, todo=f"use a number from 1 to {len(plan.steps)}, or part of a step's title")
@@ -352,3 +351,15 @@ def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[No
 
     control.stops_gracefully = True
     return handle_signals(handle, tuple(STOP_SIGNALS))
+
+
+def _find_step_number(plan: Plan, text: str) -> int | None:
+    """Return the number of the last step whose title matches ``text``, ignoring case, or None if there is none.
+
+    A whole title takes precedence over part of a title.
+    """
+    text = text.casefold()
+    titles = {number: step.title.casefold() for number, step in enumerate(plan.steps, 1)}
+    whole = [number for number, title in titles.items() if text == title]
+    partial = [number for number, title in titles.items() if text in title]
+    return max(whole or partial, default=None)

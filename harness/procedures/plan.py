@@ -5,8 +5,8 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, TypeGuard
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, Workload, health
@@ -77,7 +77,7 @@ class Target:
     node: str
     address: str
     is_named_by_address: bool = field(default=False, kw_only=True, compare=False, repr=False)
-    """Whether the node has a Node object whose name equals its address. Plans from before 0.9.0 lack this field."""
+    """Whether the node has a Node object whose name equals its address."""
 
     @property
     def is_address_only(self) -> bool:
@@ -85,11 +85,16 @@ class Target:
         return self.node == self.address and not self.is_named_by_address
 
     def as_dict(self) -> dict[str, Any]:
-        """Return the stored form. It omits the default, because earlier releases reject unknown fields."""
+        """Return the stored form. It omits ``is_named_by_address`` if that is false."""
         data: dict[str, Any] = {"node": self.node, "address": self.address}
         if self.is_named_by_address:
             data["is_named_by_address"] = True
         return data
+
+    @classmethod
+    def from_dict(cls, data: Mapping[str, Any]) -> Target:
+        """Parse the output of :meth:`as_dict`. Raise KeyError if a field is missing."""
+        return cls(data["node"], data["address"], is_named_by_address=data.get("is_named_by_address", False))
 
     def describe_mismatch(self, view: ClusterView) -> str:
         """Describe how the node in ``view`` differs from this target, or return "" if it matches.
@@ -410,16 +415,17 @@ def load(text: str, source: str = "the input") -> Plan:
         todo = "create a plan with `ovnswap plan ... -f plan.json`; to test a runbook, use `ovnswap rehearse`"
         raise BadInput(f"{source} is not a plan: expected a JSON object", todo=todo)
     try:
-        data = upgrade_plan(json.loads(text))
+        data = json.loads(text)
         if data["apiVersion"] != API_VERSION or data["kind"] != "Plan":
             raise ValueError(f"expected apiVersion {API_VERSION} and kind Plan")
         _validate_fields(data)
+        data = upgrade_plan(data)
         plan = Plan(
             procedure=data["procedure"],
             verb=data["verb"],
-            old=Target(**data["old"]) if data["old"] else None,
-            new=Target(**data["new"]) if data["new"] else None,
-            steps=migrate_steps(data["procedure"], map(from_dict, data["steps"])),
+            old=Target.from_dict(data["old"]) if data["old"] else None,
+            new=Target.from_dict(data["new"]) if data["new"] else None,
+            steps=tuple(map(from_dict, data["steps"])),
             order=data["order"],
             notes=restore_timings(data["notes"], data.get(TIMINGS_KEY, {})),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
@@ -438,13 +444,6 @@ def load(text: str, source: str = "the input") -> Plan:
             f"{source}: the steps do not match the plan's digest {saved_digest}", todo="generate the plan again"
         )
     return plan
-
-
-def migrate_steps(procedure: str, stored: Iterable[Step]) -> tuple[Step, ...]:
-    """Return the ``stored`` steps of a plan. Before 0.8.0, the documented procedure stored no ``all_containers``."""
-    if procedure != ProcedureName.DOCUMENTED:
-        return tuple(stored)
-    return tuple(replace(step, all_containers=True) if isinstance(step, SetEnv) else step for step in stored)
 
 
 def _serialize_versions(lab: Versions) -> dict[str, str]:

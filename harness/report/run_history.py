@@ -131,7 +131,7 @@ def is_lab_run(run_id: str) -> bool:
 
 
 def past_run_page(events: Sequence[Event], path: Path) -> Page:
-    """Build the HTML report of the last run. Journals from the first release do not record the servers' Raft roles."""
+    """Build the HTML report of the last run. The timeline shows the servers' Raft roles if the journal has them."""
     run = last_run(events)
     facts = (("started", str(run.start_event.get("time", "unknown"))), ("journal", str(path)), *_summary_fields(run))
     return Page(

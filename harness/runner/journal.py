@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol
 
+from harness.migrations.run_records import upgrade_journal
 from harness.util import private_files
 from harness.util.bounded_read import MIB, read_bounded
 
@@ -100,7 +101,7 @@ class FileJournal:
 
 
 def read(path: Path) -> tuple[list[dict[str, Any]], int]:
-    """Return the events in a journal of any release, and the number of truncated or invalid lines.
+    """Return the events in a journal, and the number of truncated or invalid lines.
 
     Raises OSError if the file cannot be read, and :class:`harness.errors.BadInput` if it is too large.
     """
@@ -114,4 +115,4 @@ def read(path: Path) -> tuple[list[dict[str, Any]], int]:
             events.append(event)
         elif line.strip():
             invalid_lines += 1
-    return events, invalid_lines
+    return upgrade_journal(events), invalid_lines

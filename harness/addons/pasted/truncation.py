@@ -1,7 +1,7 @@
 """Detect collections that ``collect.sh`` did not finish, because the missing part could report a fault.
 
 A collection is the output of one run of the script. Its first line announces its last line. There is no checksum,
-because users edit these files. ovnswap 0.5 and earlier wrote no last line, so their files are checked by content.
+because users edit these files.
 """
 
 from __future__ import annotations
@@ -17,11 +17,9 @@ from harness.addons.pasted.command_effects import changed_parts
 from harness.addons.pasted.merge import Unread
 from harness.addons.pasted.node_files import HEADING
 from harness.addons.pasted.transcript import CommandSection, InputLocation, Text, split_sections
-from harness.cluster import CENTRAL
+from harness.migrations.cluster_files import is_unmarked_collection_truncated
 
 _SCRIPT_COMMAND = re.compile(r"date -u \+|kubectl (?:version|get|-n \S+ (?:exec|logs|get pod)) |kubectl version$")
-_EXEC = re.compile(r"kubectl -n \S+ exec (?P<pod>\S+) -c \S+ -- (?P<command>.*)")
-_POD = re.compile(r'\},"name":"(?P<name>[^"]*)","namespace".*"nodeName":"(?P<node>[^"]*)"')
 
 
 class TrimmedInput(NamedTuple):
@@ -119,7 +117,8 @@ def _find_collections(text: Text, unwrapped: UnwrappedText) -> Iterator[_Collect
             # The end marker shares a line with the next header if an editor removed the final line break.
             is_truncated = not any(map(END_MARKER.search, lines[start + 1 : end + 1]))
         else:
-            is_truncated = _lacks_last_queries(_list_sections(own, start + 1))
+            sections = _list_sections(own, start + 1)
+            is_truncated = is_unmarked_collection_truncated([(section.command, section.text) for section in sections])
         yield _Collection(text, start + 1, own, collection.time, is_truncated=is_truncated)
 
 
@@ -142,31 +141,3 @@ def _is_from_script(section: CommandSection) -> bool:
 def _find_last_line(section: CommandSection) -> int:
     output = section.text.rstrip()
     return section.line + output.count("\n") if output else section.line - 1
-
-
-def _lacks_last_queries(sections: Sequence[CommandSection]) -> bool:
-    """Check whether a collection without an end marker stops before the queries of its last pod are complete.
-
-    Every release lists the pods, and then queries the running ovn-central pods in the order of their nodes. A gap
-    before the last pod is an edit, not an interruption.
-    """
-    listing = next((section for section in sections if " pod -l 'app in (" in section.command), None)
-    if listing is None:
-        commands = [section.command for section in sections]
-        return "kubectl version -o json" in commands and not any(map(_EXEC.fullmatch, commands))
-    running = [
-        (pod["node"], pod["name"])
-        for line in listing.text.split("\n")
-        if f'"app":"{CENTRAL}"' in line and '"phase":"Running"' in line and (pod := _POD.search(line))
-    ]
-    if not running:
-        return False
-    queries = [match for section in sections if (match := _EXEC.fullmatch(section.command))]
-    # ovnswap 0.1 did not check the files.
-    has_file_checks = any("check-cluster" in query["command"] for query in queries)
-    final = "check-cluster /etc/ovn/ovnsb_db.db" if has_file_checks else "ovsdb-server --version"
-    _, last_pod = max(running)
-    # The script prints the command "sh" if the pod did not respond, and then skips the pod.
-    return not any(
-        query["pod"] == last_pod and (query["command"] == "sh" or query["command"].endswith(final)) for query in queries
-    )

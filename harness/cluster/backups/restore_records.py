@@ -13,10 +13,10 @@ from harness.cluster.view import CENTRAL, DATABASES, ClusterView
 UNKNOWN = "unknown"
 """The method or the cluster ID of a run that did not record it."""
 
-# These titles and numbers are stored in the records of 0.4.0 and of exported scripts.
+# These titles and numbers are stored in the records of exported scripts, which have no progress fields.
 _BEFORE_CHANGE = ("compare the backup", "back up", "copy the backup", "check that the copy", "stop ovn-central")
 _WHILE_STOPPED = ("set aside", "bootstrap")
-_TRANSACTION = ("restore", "replace")
+_TRANSACTION = "restore"
 _TRANSACTION_STEP, _MAX_ONLINE_STEPS = 3, 9
 
 
@@ -45,7 +45,7 @@ def _derive_progress(record: RunRecord, view: ClusterView) -> RunRecord:
     number, total, title = (int(match[1]), int(match[2] or 0), match[3]) if match else (0, 0, "")
     database, is_online = (record.spare,), 0 < total <= _MAX_ONLINE_STEPS
     is_early = title.startswith(_BEFORE_CHANGE) if title else number < _TRANSACTION_STEP
-    is_late = bool(title) and not is_early and not title.startswith((*_WHILE_STOPPED, *_TRANSACTION))
+    is_late = bool(title) and not is_early and not title.startswith((*_WHILE_STOPPED, _TRANSACTION))
     offline = replace(record, method=OFFLINE, has_changed_files=True, unconfirmed=database)
     if is_late and not is_online:
         return replace(offline, old_cluster_id=UNKNOWN)

@@ -63,7 +63,7 @@ def _discard_unconfirmed_blocks(probes: tuple[PortProbe, ...]) -> Iterator[PortP
     local = [probe for probe in probes if probe.source == probe.target]
     answered = {(probe.target, probe.port) for probe in local if probe.state is PortState.OPEN}
     for probe in probes:
-        # The cluster files of earlier releases have no local results.
+        # Without any local result, the input cannot show that a server was busy.
         if local and probe.state is PortState.BLOCKED and (probe.target, probe.port) not in answered:
             error = f"port {probe.port} of {probe.target} has not answered its own pod either, so it may be busy"
             yield probe._replace(state=PortState.UNKNOWN, error=f"{error} ({probe.error})")

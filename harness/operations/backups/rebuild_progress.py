@@ -38,7 +38,7 @@ def add_initial_progress(record: RunRecord, plan: Plan, view: ClusterView, *, is
     if earlier is None or plan.verb not in REBUILD_VERBS:
         return record
     if is_resumed or plan.verb == PlanVerb.RESTORE:
-        return replace(record, **earlier.progress)
+        return record.with_progress_of(earlier)
     # A new recovery may keep another cluster, but it inherits the duty to update the clients.
     return replace(record, unconfirmed=earlier.replaced_databases)
 

@@ -32,7 +32,7 @@ class StepsNotRun(StepFailed):
 class PendingSteps:
     """The own steps that an unfinished run has left.
 
-    ``is_known`` is false if the run did not record them, like an exported script or an earlier release.
+    ``is_known`` is false if the run did not record them, like an exported script.
     ``is_cleaned_up`` means that an abort has run the cleanup steps, so the finished steps must run again.
     """
 

@@ -49,7 +49,7 @@ def _is_explained_by_run(view: ClusterView, node: Node) -> bool:
 def _is_first_operand(view: ClusterView, run: RunRecord, node: Node) -> bool:
     if run.node in (node.name, node.address) or run.node_address == node.address:
         return True
-    # Earlier releases did not record the address. After the Node is deleted, it is the only one in use without a Node.
+    # A record may lack the address. After the Node is deleted, it is the only one in use without a Node.
     has_lost_address = run.is_open and bool(run.node) and not run.node_address and view.node(run.node) is None
     return has_lost_address and [host for host in view.node_ips if view.node_at(host) is None] == [node.address]
 

@@ -25,8 +25,6 @@ from harness.procedures.steps.base import Removal
 from harness.util.tagged_text import has_tag, tag
 
 _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS)
-_STORED_ADVICE_PREFIXES = ("Helm manages Kube-OVN", "Argo CD would revert this change", "Flux would revert this change")
-"""The first words of the untagged notes in plans that were saved before 0.8.0. Their advice for Helm is harmful."""
 _FLUX_ROLLBACK = (
     "if an upgrade fails, Flux can roll the release back to a revision with the earlier member list. Until one upgrade "
     "with the current list has succeeded, set spec.upgrade.remediation.retries to 0 and remediateLastFailure to false "
@@ -37,13 +35,8 @@ _FLUX_ROLLBACK = (
 def add_installer_notes(view: ClusterView, plan: Plan) -> Plan:
     """Return ``plan`` with the notes for its steps, instead of those that it has from another plan or view."""
     derived = (*_derive_notes(view, plan), *describe_unrepaired_rows(view, plan))
-    kept = tuple(note for note in plan.notes if not _is_installer_note(note, derived))
+    kept = tuple(note for note in plan.notes if not has_tag(note, *NoteTiming) and note not in derived)
     return replace(plan, notes=(*kept, *derived))
-
-
-def _is_installer_note(note: str, derived: tuple[str, ...]) -> bool:
-    # The plans of earlier releases have some of these notes without a tag.
-    return has_tag(note, *NoteTiming) or note in derived or note.startswith(_STORED_ADVICE_PREFIXES)
 
 
 def describe_finished_run(view: ClusterView, record: RunRecord) -> list[str]:

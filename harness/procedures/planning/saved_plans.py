@@ -71,10 +71,10 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
     changed = {
         tuple(getattr(step, name, None) for name in ("database", "address", "digest"))
         for step in plan.steps
-        # Earlier releases did not compact, and a server can compact by itself after the plan was saved.
+        # A server can compact by itself after the plan was saved.
         if not step.read_only and not isinstance(step, CompactLog)
     }
-    if plan.verb == PlanVerb.RESTORE:  # An online restore of an earlier release has no steps for the clients.
+    if plan.verb == PlanVerb.RESTORE:  # The steps for the clients do not change which data is restored.
         changed.discard((None, None, None))
     for step in plan.steps:
         view = step.after(view)
@@ -87,7 +87,7 @@ def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:
 
 
 def _normalize_env(workload: Workload) -> Mapping[str, str]:
-    """Return the variables of ``workload``. Recoveries of earlier releases reorder a DaemonSet's list, so sort it."""
+    """Return the variables of ``workload``. The order of a DaemonSet's addresses has no effect, so sort them."""
     if workload.kind != "DaemonSet" or "OVN_DB_IPS" not in workload.env:
         return workload.env
     return {**workload.env, "OVN_DB_IPS": ",".join(sorted(split_list(workload.env["OVN_DB_IPS"])))}

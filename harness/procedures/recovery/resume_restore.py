@@ -186,7 +186,7 @@ def _require_no_newer_writes(view: ClusterView, record: RunRecord) -> None:
 def _find_staged_backup(facts: RecoveryFacts, record: RunRecord) -> DatabaseCopy:
     """Return the backup that the run has copied to a Ready node. Raise :class:`Refused` if there is none."""
     view, database = facts.view, Database(record.spare)
-    # A record of an earlier release has no digest. The pattern then matches every staged backup of the database.
+    # If the record has no digest, the pattern matches every staged backup of the database.
     prefix = steps.StageBackup(database, "", record.backup_digest, "", "").staged_name.removesuffix(".db")
     for node in (view.name_at(host) for host in view.node_ips if is_host_ready(view, host)):
         names = [name for name in facts.files[node].names or () if name.startswith(prefix) and name.endswith(".db")]

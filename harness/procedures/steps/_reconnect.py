@@ -22,6 +22,7 @@ class ReconnectAgents(Step):
     """
 
     addresses: tuple[str, ...]
+    stored_as = ("ReconnectAgents", "addresses")
     deadline: ClassVar[float] = 600.0
     heading = "reconnect the nodes that list no surviving member"
     undone = "nothing to undo: ovn-remote is set from OVN_DB_IPS again when the container restarts"

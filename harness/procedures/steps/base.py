@@ -7,7 +7,7 @@ cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import Field, dataclass, field, fields
 from enum import Enum
 from pathlib import Path
 from typing import Any, ClassVar
@@ -24,7 +24,7 @@ from harness.procedures.steps.arguments import normalize_arguments
 from harness.util.quoting import word
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
-"""Step classes by name, used to load saved plans."""
+"""Step classes by their stored name, used to load saved plans."""
 
 
 class PlanPhase(Enum):
@@ -71,6 +71,12 @@ class Step:
         repeatable: Whether the action may be retried after a timeout, provided that the precondition still holds.
     """
 
+    stored_as: ClassVar[tuple[str, ...]]
+    """The names under which plans, journals and digests store the step: its own, and then one for each field in order.
+
+    They must never change, even if the class or a field is renamed. A class that does not set them, such as a user's
+    subclass, is stored under its Python names.
+    """
     deadline: ClassVar[float] = 300.0
     safe_point: ClassVar[bool] = True
     repeatable: ClassVar[bool] = False
@@ -112,7 +118,7 @@ class Step:
     def __init_subclass__(cls, **kwargs: Any) -> None:
         super().__init_subclass__(**kwargs)
         if not cls.__name__.startswith("_") and cls.__module__ != __name__:  # Do not register shared base classes.
-            STEP_CLASSES_BY_NAME[cls.__name__] = cls
+            STEP_CLASSES_BY_NAME[_get_stored_name(cls)] = cls
 
     def __post_init__(self) -> None:
         if (origin := find_origin()) is not None:
@@ -213,13 +219,12 @@ class Step:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the step as JSON-compatible data. :func:`from_dict` is the inverse."""
-        parameters = ((parameter, getattr(self, parameter.name)) for parameter in fields(self))
-        values = {
-            parameter.name: _to_json_value(value)
-            for parameter, value in parameters
-            if not parameter.metadata or value != parameter.metadata["omitted"]
-        }
-        return {"step": type(self).__name__, **values}
+        data: dict[str, Any] = {"step": _get_stored_name(type(self))}
+        for key, parameter in _get_stored_fields(type(self)).items():
+            value = getattr(self, parameter.name)
+            if not parameter.metadata or value != parameter.metadata["omitted"]:
+                data[key] = _to_json_value(value)
+        return data
 
 
 class Goal(Step):
@@ -281,9 +286,20 @@ def optional_field(default: Any, *, omitted: Any = None) -> Any:
 def identify_step(step: Step) -> dict[str, Any]:
     """Return the data that identifies ``step`` in a digest, an approval or the name of a mutation.
 
-    It omits ``SetEnv.all_containers``, which the steps of earlier releases lack regardless of their commands.
+    It omits ``SetEnv.all_containers``, which a migration can set, so that loading a plan never changes its digest.
     """
     return {name: value for name, value in step.as_dict().items() if name != "all_containers"}
+
+
+def _get_stored_name(cls: type[Step]) -> str:
+    return cls.stored_as[0] if "stored_as" in vars(cls) else cls.__name__
+
+
+def _get_stored_fields(cls: type[Step]) -> dict[str, Field[Any]]:
+    """Return the fields of ``cls`` by their stored keys."""
+    if "stored_as" in vars(cls):
+        return dict(zip(cls.stored_as[1:], fields(cls), strict=True))
+    return {parameter.name: parameter for parameter in fields(cls)}
 
 
 def _to_json_value(value: Any) -> Any:
@@ -301,12 +317,14 @@ def from_dict(data: Mapping[str, Any]) -> Step:
     if not isinstance(name, str) or name not in STEP_CLASSES_BY_NAME:
         raise ValueError(f"unknown step {name!r}")
     cls = STEP_CLASSES_BY_NAME[name]
-    known = {field.name for field in fields(cls)}
-    required = {field.name for field in fields(cls) if not field.metadata}
+    known = _get_stored_fields(cls)
+    required = {key for key, parameter in known.items() if not parameter.metadata}
     arguments = {key: value for key, value in data.items() if key != "step"}
-    if not required <= set(arguments) <= known:
+    if not required <= set(arguments) <= set(known):
         raise ValueError(f"step {name} has the fields {sorted(arguments)}, but expects {sorted(known)}")
-    arguments = {field.name: field.metadata["omitted"] for field in fields(cls) if field.metadata} | arguments
+    arguments = {key: known[key].metadata["omitted"] for key in known.keys() - required} | arguments
     if "database" in arguments:
         arguments["database"] = Database(arguments["database"])
-    return cls(**{key: tuple(value) if isinstance(value, list) else value for key, value in arguments.items()})
+    return cls(
+        **{known[key].name: tuple(value) if isinstance(value, list) else value for key, value in arguments.items()}
+    )

@@ -65,6 +65,7 @@ class CompactLog(Step):
 
     database: Database
     down: tuple[str, ...] = ()
+    stored_as = ("CompactLog", "database", "down")
     deadline: ClassVar[float] = 300.0
     heading = "compact the log of {0.database} on every member"
     undone = "nothing to undo: compaction changes no rows"

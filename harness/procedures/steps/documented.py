@@ -36,6 +36,7 @@ _CENTRAL_LABEL_KEYS = ("kube-ovn/role", "node-role.kubernetes.io/control-plane",
 class ListPods(Step):
     """List the ovn-central pods with their nodes and addresses. This is the first documented step."""
 
+    stored_as = ("ListPods",)
     read_only: ClassVar[bool] = True
     heading = "list the pods"
     line = "kubectl -n {1.namespace} get pod -o wide | grep central"
@@ -58,6 +59,7 @@ class _StatusStep(Step):
 class ShowStatus(_StatusStep):
     """Run ``kubectl ko nb|sb status`` to find the server ID of the node to remove."""
 
+    stored_as = ("ShowStatus", "database")
     heading = "show {0.database} status"
     done = "you have noted the {0.database} server ID for the node's address"
     reads = ("raft {0.database}",)
@@ -77,6 +79,7 @@ class Kick(Removal):
 
     database: Database
     address: str
+    stored_as = ("Kick", "database", "address")
     safe_point: ClassVar[bool] = False
     heading = "kick {0.address} from {0.database}"
     undone = "a removed server cannot rejoin with its old ID; clear its database directory and add it as a new server"
@@ -126,6 +129,7 @@ class ConfirmKicked(_StatusStep):
     """
 
     address: str
+    stored_as = ("ConfirmKicked", "database", "address")
     safe_point: ClassVar[bool] = False
     heading = "confirm the {0.database} kick"
     done = "the status no longer lists {0.address}"
@@ -148,6 +152,7 @@ class ConfirmJoined(_StatusStep):
     """
 
     address: str
+    stored_as = ("ConfirmJoined", "database", "address")
     heading = "wait for {0.address} in {0.database}"
     done = "the status lists {0.address}"
 
@@ -161,6 +166,7 @@ class ConfirmJoined(_StatusStep):
 class CheckStatus(_StatusStep):
     """Check that the database has a leader, as the documentation does before adding a node."""
 
+    stored_as = ("CheckStatus", "database")
     heading = "check {0.database} status"
     done = "{0.database} has a leader, and every server responds"
     reads = ("raft {0.database}",)
@@ -182,6 +188,7 @@ class Label(Step):
     node: str
     key: str
     value: str
+    stored_as = ("Label", "node", "key", "value")
     heading = "label {0.node}"
     done = "{0.node} has the label {0.key}={0.value}"
     reads = ("files {0.node}", "paused")
@@ -230,6 +237,7 @@ class Unlabel(Step):
 
     node: str
     key: str
+    stored_as = ("Unlabel", "node", "key")
     heading = "unlabel {0.node}"
     line = "kubectl label node {0.node} {0.key}-"
     done = "{0.node} no longer has the label {0.key}"
@@ -281,6 +289,7 @@ class Scale(Step):
 
     workload: str
     replicas: int
+    stored_as: ClassVar[tuple[str, ...]] = ("Scale", "workload", "replicas")
     heading = "scale {0.workload} to {0.replicas}"
     done = "{0.workload} is scaled to {0.replicas}"
     reads = ("labels", "raft nb", "raft sb", "paused")
@@ -344,6 +353,7 @@ class SetEnv(Step):
     addresses: tuple[str, ...]
     restarts_members: bool = False
     all_containers: bool = optional_field(False)
+    stored_as = ("SetEnv", "kind", "workload", "variable", "addresses", "restarts_members", "all_containers")
     heading = "set {0.variable} of {0.workload}"
     done = '{0.variable} of {0.workload} is "{0.value}"'
     ends_itself = True
@@ -365,7 +375,7 @@ class SetEnv(Step):
         return set_env_command(view, self.kind, self.workload, assignment, all_containers=self.all_containers)
 
     def satisfied(self, view: ClusterView) -> bool:
-        # Plans of earlier releases update ovs-ovn-dpdk, which would restart its switches for nothing.
+        # A saved plan may update ovs-ovn-dpdk, which would restart its switches for nothing.
         if self.origin is None and is_unused(self.workload, self.variable):
             return True
         workload = view.workload(self.workload)
@@ -425,6 +435,7 @@ class RolloutStatus(Step):
     kind: str
     workload: str
     restarts_members: bool = False
+    stored_as = ("RolloutStatus", "kind", "workload", "restarts_members")
     deadline: ClassVar[float] = 600.0
     read_only: ClassVar[bool] = True
     heading = "wait for the rollout of {0.workload}"
@@ -457,6 +468,7 @@ class DeletePods(Step):
     """Delete all matching pods concurrently with ``kubectl delete pod -l app=...``, and wait as kubectl does."""
 
     app: str
+    stored_as = ("DeletePods", "app")
     heading = "delete pods app={0.app}"
     line = "kubectl delete pod -n {1.namespace} -lapp={0.app}"
     done = "the pods with app={0.app} are Ready again"
@@ -480,6 +492,7 @@ class RemoveDirectory(Step):
 
     node: str
     directory: str
+    stored_as = ("RemoveDirectory", "node", "directory")
     heading = "remove the files on {0.node}"
     undone = "not possible: the files are deleted (Raft cannot reuse a removed server's files)"
     line = "rm -rf {0.directory}"
@@ -502,6 +515,7 @@ class CheckDirectory(Step):
 
     node: str
     directory: str
+    stored_as = ("CheckDirectory", "node", "directory")
     heading = "check the files on {0.node}"
     line = "rm -rf {0.directory}"
     done = "{0.directory} on {0.node} contains no database file"

@@ -179,6 +179,7 @@ class KeepTogether(Goal):
 
     leaver: str
     newcomer: str
+    stored_as = ("KeepTogether", "leaver", "newcomer")
     deadline: ClassVar[float] = 120.0
     heading = "keep both leaders within one pod's NODE_IPS"
     done = "the leaders of nb and sb are not split between {0.leaver} and {0.newcomer}"

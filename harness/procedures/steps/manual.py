@@ -48,6 +48,7 @@ class Cordon(Step):
 
     node: str
     unschedulable: bool = True
+    stored_as = ("Cordon", "node", "unschedulable")
     done = "{0.node} has spec.unschedulable={0.unschedulable}"
 
     @property
@@ -76,6 +77,7 @@ class DeletePod(Step):
 
     node: str
     address: str
+    stored_as = ("DeletePod", "node", "address")
     heading = "delete the pod on {0.node}"
     done = "the ovn-central pod on {0.node} is deleted"
 
@@ -108,6 +110,7 @@ class Drain(Step):
 
     node: str
     address: str
+    stored_as = ("Drain", "node", "address")
     heading = "drain {0.node}"
     line = "kubectl drain {0.node} --ignore-daemonsets"
     done = "only DaemonSet pods remain on {0.node}"
@@ -133,6 +136,7 @@ class DeleteNode(Step):
 
     node: str
     address: str
+    stored_as = ("DeleteNode", "node", "address")
     heading = "delete node {0.node}"
     undone = "restart the kubelet on {0.node}, which registers the node again without its labels"
     line = "kubectl delete node {0.node}"
@@ -156,6 +160,7 @@ class Leave(Removal):
     database: Database
     node: str
     address: str
+    stored_as = ("Leave", "database", "node", "address")
     safe_point: ClassVar[bool] = False
     heading = "make {0.address} leave {0.database}"
     undone = (
@@ -184,6 +189,7 @@ class RemoveFile(Step):
     node: str
     directory: str
     file: str
+    stored_as = ("RemoveFile", "node", "directory", "file")
     heading = "remove {0.file} on {0.node}"
     line = "mv {0.directory}/{0.file} /tmp"
     done = "{0.directory} on {0.node} no longer contains {0.file}"
@@ -204,6 +210,7 @@ class RestartRollout(Step):
     kind: str
     workload: str
     restarts_members: bool = False
+    stored_as = ("RestartRollout", "kind", "workload", "restarts_members")
     heading = "restart {0.workload}"
     done = "every pod of {0.workload} is new and Ready"
 
@@ -226,6 +233,7 @@ class UpgradeChart(Step):
     """
 
     addresses: tuple[str, ...] = ()
+    stored_as = ("UpgradeChart", "addresses")
     heading = "upgrade the chart"
     done = "you have checked the new NODE_IPS, OVN_DB_IPS and replica count"
 
@@ -266,6 +274,7 @@ class ConvertFile(Step):
     database: Database
     node: str
     directory: str
+    stored_as = ("ConvertFile", "database", "node", "directory")
     heading = "convert {0.database.file} on {0.node}"
     done = "{0.database.standalone} exists in the same directory"
     on_node = True
@@ -289,6 +298,7 @@ class ConvertFile(Step):
 class UseConverted(ConvertFile):
     """Replace the member's file with the standalone copy, from which the start script bootstraps a new cluster."""
 
+    stored_as = ("UseConverted", "database", "node", "directory")
     heading = "install the converted {0.database} file on {0.node}"
     done = "{0.database.file} is the converted copy"
 
@@ -306,6 +316,7 @@ class Sleep(Step):
     """Sleep for ``seconds`` on the executor's clock, regardless of the cluster's state."""
 
     seconds: float
+    stored_as = ("Sleep", "seconds")
     read_only: ClassVar[bool] = True
     heading = "wait {0.seconds:g} s"
     done = "{0.seconds:g} s have passed"
@@ -332,6 +343,7 @@ class KickSilent(Step):
     """
 
     database: Database
+    stored_as = ("KickSilent", "database")
     safe_point: ClassVar[bool] = False
     heading = "kick unresponsive members from {0.database}"
 

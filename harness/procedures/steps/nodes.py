@@ -60,6 +60,7 @@ class ClearFiles(Step):
     address: str
     directory: str
     is_down: bool = optional_field(False)
+    stored_as = ("ClearFiles", "node", "address", "directory", "is_down")
     heading = "clear the files on {0.node}"
     undone = "not needed: Raft cannot reuse a removed server's files, and they are kept as *.aside-TIME"
     done = "the database files on {0.node} are renamed to *.aside-TIME"
@@ -127,6 +128,7 @@ class AwaitPodOn(Goal):
     """Wait until the new node has an ovn-central pod. The pod may crash-loop, because its address is not listed yet."""
 
     node: str
+    stored_as = ("AwaitPodOn", "node")
     deadline: ClassVar[float] = 120.0
     read_only: ClassVar[bool] = True
     heading = "wait for a pod on {0.node}"
@@ -152,6 +154,7 @@ class ConfirmAddresses(Step):
     """
 
     addresses: tuple[str, ...]
+    stored_as: ClassVar[tuple[str, ...]] = ("ConfirmAddresses", "addresses")
     deadline: ClassVar[float] = 60.0
     read_only: ClassVar[bool] = True
     heading = "confirm NODE_IPS of ovn-central"
@@ -187,6 +190,7 @@ class ConfirmEnd(ConfirmAddresses):
 
     deferred: tuple[str, ...] = optional_field(())
     any_order: tuple[str, ...] = optional_field(())
+    stored_as = ("ConfirmEnd", "addresses", "deferred", "any_order")
     heading = "confirm addresses, replicas and labels"
     done = 'NODE_IPS and every OVN_DB_IPS are "{0.value}", and the replica count and node labels match'
     phase = PlanPhase.CLEAN_UP

@@ -119,6 +119,7 @@ class RemoveOutdatedPorts(Step):
     fails only if it has found a wrong port and cannot fix it. The printed command only displays a warning.
     """
 
+    stored_as = ("RemoveOutdatedPorts",)
     heading = "delete outdated ports from nb"
     undone = "nothing to undo: kube-ovn-controller re-creates the missing ports of running pods"
     done = "you have read the warning about outdated ports"

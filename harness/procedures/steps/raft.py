@@ -37,6 +37,7 @@ class Backup(Step):
 
     database: Database
     source: str = optional_field("")
+    stored_as = ("Backup", "database", "source")
     read_only: ClassVar[bool] = True
     done = "the backup of {0.database} is saved in a safe place"
     unseen = True
@@ -142,6 +143,7 @@ class Remove(Removal, Goal):
 
     database: Database
     address: str
+    stored_as = ("Remove", "database", "address")
     deadline: ClassVar[float] = 60.0
     repeatable: ClassVar[bool] = True
     heading = "remove {0.address} from {0.database}"
@@ -303,6 +305,7 @@ class AwaitNotReady(Goal):
     """Wait until the pod on ``node`` is NotReady, because only then does a scale-down select it."""
 
     node: str
+    stored_as = ("AwaitNotReady", "node")
     deadline: ClassVar[float] = 180.0
     read_only: ClassVar[bool] = True
     heading = "wait for the pod on {0.node} to be NotReady"
@@ -348,6 +351,7 @@ class AwaitInOrder(Step):
     """
 
     down: tuple[str, ...] = ()
+    stored_as = ("AwaitInOrder", "down")
     deadline: ClassVar[float] = 120.0
     read_only: ClassVar[bool] = True
     heading = "check nb and sb on every member"

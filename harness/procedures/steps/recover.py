@@ -56,6 +56,7 @@ class CheckCopy(Step):
     node: str
     directory: str
     source: str = ""
+    stored_as = ("CheckCopy", "database", "node", "directory", "source")
     read_only: ClassVar[bool] = True
     heading = "check that the copy of {0.database} on {0.node} loads completely"
     done = "the command prints: the copy loads completely"
@@ -95,6 +96,7 @@ class StopCentral(Step):
     databases: tuple[str, ...]
     gone: tuple[str, ...]
     founded: tuple[str, ...] = optional_field(())
+    stored_as = ("StopCentral", "databases", "gone", "founded")
     safe_point: ClassVar[bool] = False
     heading = "stop ovn-central"
     done = "no ovn-central pod remains on a Ready node"
@@ -156,6 +158,7 @@ class FoundCluster(Step):
     address: str
     directory: str
     source: str = optional_field("")
+    stored_as = ("FoundCluster", "database", "node", "address", "directory", "source")
     deadline: ClassVar[float] = 120.0
     safe_point: ClassVar[bool] = False
     heading = "bootstrap {0.database} from the copy on {0.node}"
@@ -214,6 +217,7 @@ class SetOldAside(SetAside):
     """
 
     bootstraps: bool = optional_field(default=False)
+    stored_as = ("SetOldAside", "database", "node", "address", "directory", "given_up", "bootstraps")
     call = ""
     guards = (servers_stopped.on_own_node,)
 
@@ -236,6 +240,7 @@ class AwaitBootstrap(Goal):
     database: Database
     node: str
     address: str
+    stored_as = ("AwaitBootstrap", "database", "node", "address")
     deadline: ClassVar[float] = 600.0
     read_only: ClassVar[bool] = True
     heading = "wait for {0.node} to create an empty {0.database}"
@@ -263,6 +268,7 @@ class AwaitLeader(Goal):
     database: Database
     node: str
     address: str
+    stored_as = ("AwaitLeader", "database", "node", "address")
     deadline: ClassVar[float] = 600.0
     read_only: ClassVar[bool] = True
     heading = "wait for {0.node} to become the leader of {0.database}"
@@ -290,6 +296,7 @@ class ResetAgents(Step):
     (ovn-controller(8), ``sb-cluster-state-reset``).
     """
 
+    stored_as = ("ResetAgents",)
     deadline: ClassVar[float] = 600.0
     heading = "reset the sb cluster state of ovn-controller"
     done = "sb-cluster-state-reset has run on every ovn-controller"
@@ -316,6 +323,7 @@ class RestartWriter(DeletePods):
     need a restart. ovn-ic needs one because it remembers the indexes of the old logs.
     """
 
+    stored_as = ("RestartWriter", "app")
     heading = "restart {0.app}"
     # A pod on a node that is down stays Terminating, so kubectl must not wait for it. AwaitClients follows this step.
     line = "kubectl delete pod -n {1.namespace} -lapp={0.app} --wait=false"

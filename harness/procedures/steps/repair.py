@@ -77,6 +77,7 @@ class AwaitReturn(Step):
     node: str
     address: str
     databases: tuple[str, ...]
+    stored_as = ("AwaitReturn", "node", "address", "databases")
     read_only: ClassVar[bool] = True
     heading = "wait for {0.node} to recover by itself"
     done = "its servers have recovered, or one minute has passed"
@@ -109,6 +110,7 @@ class RemoveStale(Goal):
     node: str
     address: str
     down: tuple[str, ...] = optional_field(())
+    stored_as = ("RemoveStale", "database", "node", "address", "down")
     deadline: ClassVar[float] = 120.0
     repeatable: ClassVar[bool] = True
     heading = "remove the old {0.database} server of {0.node}"
@@ -206,6 +208,7 @@ class SetAside(Step):
     address: str
     directory: str
     given_up: bool = optional_field(default=False)
+    stored_as: ClassVar[tuple[str, ...]] = ("SetAside", "database", "node", "address", "directory", "given_up")
     heading = "set aside the {0.database} files on {0.node}"
     undone = "not needed: Raft cannot reuse a removed server's files, and they are only renamed"
     done = "neither {0.database.file} nor {0.database.header} is in {0.directory} on {0.node}"
@@ -285,6 +288,7 @@ class RestartPod(Step):
     address: str
     databases: tuple[str, ...]
     following: tuple[str, ...] = optional_field(())
+    stored_as = ("RestartPod", "node", "address", "databases", "following")
     heading = "restart the pod on {0.node}"
     done = "{0.node} has a new ovn-central pod"
     phase = PlanPhase.ROLL
@@ -327,6 +331,7 @@ class AwaitVoter(Goal):
     node: str
     address: str
     down: tuple[str, ...] = optional_field(())
+    stored_as = ("AwaitVoter", "node", "address", "down")
     deadline: ClassVar[float] = 600.0
     read_only: ClassVar[bool] = True
     heading = "wait for {0.node} to become a voter"

@@ -41,6 +41,7 @@ def _get_lab_commands(executor: Executor) -> NodeCommands | None:
 class DrainNode(Drain, Goal):
     """Cordon and drain a node that has left both databases."""
 
+    stored_as = ("DrainNode", "node", "address")
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
     line = "kubectl drain {0.node} --ignore-daemonsets --delete-emptydir-data"
     done = "{0.node} is cordoned, and kubectl drain has finished"
@@ -68,6 +69,7 @@ class StopMachine(Goal):
     node: str
     address: str
     directory: str
+    stored_as = ("StopMachine", "node", "address", "directory")
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
     heading = "stop and clean {0.node}"
     done = "{0.node} is NotReady, and Kube-OVN's files are removed, except for the renamed databases"
@@ -103,6 +105,7 @@ class RemoveChassis(Step):
     """Delete the node's chassis from sb if it exists, so that other nodes stop creating tunnels to it."""
 
     node: str
+    stored_as = ("RemoveChassis", "node")
     deadline: ClassVar[float] = 120.0
     repeatable: ClassVar[bool] = True
     heading = "delete the chassis of {0.node} from sb"
@@ -140,6 +143,7 @@ def _check_kubelet_stopped(step: ForgetNode, view: ClusterView) -> Problem | Non
 class ForgetNode(DeleteNode):
     """Delete the Node object of a machine that has left both databases and is stopped."""
 
+    stored_as = ("ForgetNode", "node", "address")
     deadline: ClassVar[float] = MANUAL_ACTION_TIMEOUT
     impact = Step.impact
     guards = (Guard(_check_kubelet_stopped), retire_non_member.in_both_databases)

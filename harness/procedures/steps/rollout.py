@@ -79,6 +79,7 @@ class SetMinReadySeconds(Step):
 
     workload: str
     seconds: int
+    stored_as = ("SetMinReadySeconds", "workload", "seconds")
     changed = "BRAKES"
 
     @property
@@ -142,6 +143,7 @@ class PauseRollout(Step):
     """Run ``kubectl rollout pause``, so that template changes create no pods until the rollout is resumed."""
 
     workload: str
+    stored_as = ("PauseRollout", "workload")
     heading = "pause {0.workload}"
     line = "kubectl rollout pause deployment/{0.workload} -n {1.namespace}"
     done = "{0.workload} is paused"
@@ -190,6 +192,7 @@ class ResumeRollout(Step):
     """Run ``kubectl rollout resume`` once every scheduled pod uses the new template."""
 
     workload: str
+    stored_as = ("ResumeRollout", "workload")
     heading = "resume {0.workload}"
     line = "kubectl rollout resume deployment/{0.workload} -n {1.namespace}"
     done = "{0.workload} is not paused, and no pod restarts"
@@ -238,6 +241,7 @@ class KeepPodForLast(Step):
     node: str
     restarts: bool = True
     apart: tuple[str, ...] = optional_field(())
+    stored_as = ("KeepPodForLast", "node", "restarts", "apart")
     deadline: ClassVar[float] = 600.0
     loads = True
     heading = "mark the pod on {0.node} to be deleted last"
@@ -430,6 +434,7 @@ class RollNextPod(Step):
     leaver: str = ""
     apart: tuple[str, ...] = ()
     accept_stall: bool = False
+    stored_as = ("RollNextPod", "number", "total", "last", "newcomer", "leaver", "apart", "accept_stall")
     deadline: ClassVar[float] = 600.0
     loads = True
     heading = "roll pod {0.number} of {0.total}"
@@ -749,6 +754,7 @@ class ScaleIn(Scale):
     because Kubernetes could delete that pod instead of the old node's.
     """
 
+    stored_as = ("ScaleIn", "workload", "replicas")
     done = "{0.workload} is scaled to {0.replicas}, and every member still has its pod"
     ends_itself = False
     call = "scale_in {0.replicas}"
@@ -809,6 +815,7 @@ class MakeRoom(Scale):
     """
 
     leaver: str
+    stored_as = ("MakeRoom", "workload", "replicas", "leaver")
     deadline: ClassVar[float] = 600.0
     loads = True
     heading = "scale {0.workload} to {0.replicas} to unblock the rollout"

@@ -196,7 +196,7 @@ def test_duration_is_unknown_if_simulator_cannot_reproduce_partial_state(operato
 
 
 def test_rollback_is_rejected_if_old_node_was_deleted() -> None:
-    record = RunRecord("kube-1", "replace", "172.18.0.4", SPARE)
+    record = RunRecord("kube-1", "replace", "172.18.0.4", SPARE, node_address="172.18.0.4")
     with pytest.raises(BadInput, match=r"\(.*172\.18\.0\.4.*\) -> .*ovnswap resume"):
         rollback_request(record)
     assert re.findall(r"ovnswap (\w+)", resume_advice(record)) == ["resume"]

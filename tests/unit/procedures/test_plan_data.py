@@ -71,7 +71,7 @@ def test_plan_target_reports_that_its_node_changed_address_or_was_deleted(target
         ({"notes": [1]}, ("notes",)),
         ({"old": {"node": 1, "address": ""}}, ("old",)),
         ({"old": {"node": "c", "address": "", "force": ""}}, ("old", "force", "ovnswap/v1")),
-        ({"old": {"node": "c"}}, ("type",)),
+        ({"old": {"node": "c"}}, ("'address'",)),
         ({"verb": "replace"}, ("replace", "new")),
         ({"verb": "repair", "old": None}, ("repair", "old", "new")),
         ({"cluster": {"clusters": {}}}, ("'servers'",)),

@@ -103,7 +103,7 @@ def _compare_runbooks(context: LintContext, baseline: Runbook, reference_steps: 
 def _normalize(step: Step) -> Step:
     """Reset the fields that do not change what a step achieves: a hint for the forecast, and a backup's source.
 
-    A baseline from an earlier release does not record whether ``kubectl set env`` named a container.
+    Whether ``kubectl set env`` names a container does not change the addresses of a server either.
     """
     if isinstance(step, SetEnv):
         step = replace(step, all_containers=False)

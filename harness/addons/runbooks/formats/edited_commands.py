@@ -18,9 +18,10 @@ from harness.addons.runbooks.command_table import RunbookCommand, parse_command
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import split_list
 from harness.cluster.names import get_chart_container
+from harness.migrations.plans import is_old_surplus_test
 from harness.procedures import steps
+from harness.procedures.rules.scale_in_surplus import build_surplus_test
 from harness.procedures.steps import Step
-from harness.procedures.steps.surplus_test import build_ready_test, build_surplus_test
 
 _SHELL_SYNTAX = re.compile(r"[;&|<>$`(\\]")
 _SCALE_IN = re.compile(r"until (?P<test>.*?(?:\" = | -v n=)(?P<ready>\d{1,3}) .*?); do sleep \d+; done; (?P<scale>.*)")
@@ -93,9 +94,9 @@ def translate(command: str, context: ExportContext, original: Step | None = None
 
 
 def _is_exported_test(loop: re.Match[str], namespace: str) -> bool:
-    """Return whether the loop before a scale-down has the test that this or an earlier release exports."""
-    builders = (build_surplus_test, build_ready_test)
-    return any(loop["test"] == build(namespace, CENTRAL, int(loop["ready"])) for build in builders)
+    """Return whether the loop before a scale-down has the test that ovnswap exported."""
+    test, ready = loop["test"], int(loop["ready"])
+    return test == build_surplus_test(namespace, CENTRAL, ready) or is_old_surplus_test(test, namespace, ready)
 
 
 def _scale_in(ready: int, scale: tuple[Step, ...], original: Step | None) -> Step:

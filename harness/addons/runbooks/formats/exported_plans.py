@@ -24,8 +24,8 @@ from harness.addons.runbooks.formats.edited_commands import (
 )
 from harness.cluster import ClusterView, Versions
 from harness.cluster.rollout_order import DELETION_COST
-from harness.migrations.plans import upgrade_export
-from harness.procedures.plan import Plan, Target, migrate_steps, parse_versions
+from harness.migrations.plans import upgrade_export, upgrade_steps
+from harness.procedures.plan import Plan, Target, parse_versions
 from harness.procedures.steps import Step, from_dict
 from harness.report.exports.cluster_identity import remove_cluster_check
 from harness.report.plan_markers import STEP_CALL, compute_step_checksum, hash_helpers, script_commands
@@ -168,7 +168,7 @@ def _build_plan(
     If the plan's old or new node does not match the cluster in ``view``, add an entry to ``unrecognized_lines``. The
     entry refers to line 1 of the file, whose text is ``first``.
     """
-    old, new = (Target(**data[key]) if data[key] else None for key in ("old", "new"))
+    old, new = (Target.from_dict(data[key]) if data[key] else None for key in ("old", "new"))
     required = {"remove": [old], "add": [new], "replace": [old, new]}.get(data["verb"], [])
     texts = [
         data["procedure"],
@@ -183,9 +183,10 @@ def _build_plan(
                 0, UnrecognizedLine(1, first, f"a node of the cluster instead of {target.node} ({target.address})")
             )
     procedure = data["procedure"]
-    exported = migrate_steps(procedure, map(from_dict, data["steps"])) if "steps" in data else None
-    steps = migrate_steps(procedure, steps)
-    return Plan(procedure, data["verb"], old, new, steps, data["order"], exported_steps=exported)
+    exported = tuple(map(from_dict, upgrade_steps(procedure, data["steps"]))) if "steps" in data else None
+    # The checksums cover the steps as they were stored, so the steps are upgraded only after those were compared.
+    upgraded = tuple(map(from_dict, upgrade_steps(procedure, (step.as_dict() for step in steps))))
+    return Plan(procedure, data["verb"], old, new, upgraded, data["order"], exported_steps=exported)
 
 
 def _read_script(text: str, view: ClusterView | None) -> ParsedExport | None:

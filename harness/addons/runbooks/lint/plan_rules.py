@@ -47,9 +47,8 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
     plan, steps = context.book.exported, context.steps
     order = plan.exported_steps if plan is not None else None
     if plan is not None and order is None:
-        # Exports from earlier releases do not store their original steps, so regenerate the plan. Those releases may
-        # have restarted the pods in another order, with a KeepPodForLast step. If only the export has that step, the
-        # two plans cannot be compared.
+        # The export does not record its original steps, so regenerate the plan. If only the export has a KeepPodForLast
+        # step, it restarts the pods in another order, so the two plans cannot be compared.
         with suppress(BadInput):
             order = build_plan(PlanRequest.from_plan(plan), context.view, lambda name: None).steps
         if [any(isinstance(step, KeepPodForLast) for step in sequence) for sequence in (steps, order or ())] == [
