@@ -290,7 +290,9 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         return (yield)
     from harness.report import scenario_runs
 
-    item.stash[RUN_LOG] = scenario_runs.RunLog(records_timelines=item.config.stash[OPTIONS_KEY].report is not None)
+    has_report = item.config.stash[OPTIONS_KEY].report is not None
+    _, max_stall = project.read_statement(item.config)
+    item.stash[RUN_LOG] = scenario_runs.RunLog(records_timelines=has_report, max_stall=max_stall)
     with scenario_runs.collect(item.stash[RUN_LOG]), _time_steps(item):
         return (yield)
 
@@ -368,7 +370,7 @@ def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
     if ovn_backend == "kind":
         request.getfixturevalue("ovn_kind_cluster")
     factory = kind_session.KindLab if ovn_backend == "kind" else Lab
-    stated = project.read_stated_spec(request.config)
+    stated = project.read_statement(request.config)[0]
     lab = factory(
         ovn_backend, keep=options.keep, time_scale=options.time_scale, nodes=nodes, stated=stated, skip=pytest.skip
     )

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from harness.addons.gate.stated_cluster import StatedCluster
     from harness.cluster.spec import ClusterSpec
 
-_SPECS = pytest.StashKey["dict[Path, ClusterSpec]"]()
+_STATEMENTS = pytest.StashKey["dict[Path, tuple[ClusterSpec, float | None]]"]()
 
 
 def _find_statement(config: pytest.Config) -> Path | None:
@@ -27,19 +27,20 @@ def _load(path: Path) -> StatedCluster:
     return load_stated_cluster(path)
 
 
-def read_stated_spec(config: pytest.Config) -> ClusterSpec | None:
-    """Return the stated cluster, if any. Fail the test if the statement is invalid."""
+def read_statement(config: pytest.Config) -> tuple[ClusterSpec | None, float | None]:
+    """Return the stated cluster and the stated limit on write stalls. Fail the test if the statement is invalid."""
     from harness.errors import OvnswapError
 
     if (path := _find_statement(config)) is None:
-        return None
-    specs = config.stash.setdefault(_SPECS, {})
-    if path not in specs:
+        return None, None
+    statements = config.stash.setdefault(_STATEMENTS, {})
+    if path not in statements:
         try:
-            specs[path] = _load(path).read_spec()
+            stated = _load(path)
+            statements[path] = stated.read_spec(), stated.statement.max_stall
         except OvnswapError as error:
             raise pytest.fail.Exception(str(error), pytrace=False) from None
-    return specs[path]
+    return statements[path]
 
 
 def describe_statement(config: pytest.Config) -> str:
@@ -52,4 +53,4 @@ def describe_statement(config: pytest.Config) -> str:
         stated = _load(path)
     except OvnswapError:  # Each scenario has failed with this error.
         return ""
-    return stated.describe_use(asdict(stated.statement) | {"max_stall": None})
+    return stated.describe_use(asdict(stated.statement))

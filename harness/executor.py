@@ -85,18 +85,22 @@ def strip_tool_output(text: str) -> str:
     return "\n".join(lines[:-1] if len(lines) > 1 and lines[-1].endswith("server returned an error") else lines)
 
 
+NORTHD_BACKOFF_SECONDS = 24.0
+
+
 @dataclass(frozen=True, slots=True)
 class Timing:
     """Typical durations on an executor, in seconds on its clock. Deadlines and tests are derived from them.
 
     ``election`` is the longest fault-free election: the election timer, a random delay of up to 1 s, and some slack.
     ``restart`` is the usual time from a pod's deletion until its replacement is Ready. ``poll`` is the polling
-    interval.
+    interval. ``northd_backoff`` is the time for which ovn-northd's back-off can delay sb after a change of leader.
     """
 
     election: float
     restart: float
     poll: float
+    northd_backoff: float = NORTHD_BACKOFF_SECONDS
 
 
 class Executor(Protocol):

@@ -6,7 +6,7 @@ See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a f
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
@@ -19,20 +19,18 @@ from harness._scenario.outcome import expected_addresses as expected_addresses  
 from harness._scenario.outcome import read_end_state as read_end_state  # noqa: PLC0414
 from harness._scenario.session import QuorumLoss as QuorumLoss  # noqa: PLC0414
 from harness._scenario.session import ScenarioExecutor as ScenarioExecutor  # noqa: PLC0414
-from harness._scenario.session import label_procedure
 from harness._scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_healthy
 from harness._scenario.waits import NORTHD_TIMEOUT as NORTHD_TIMEOUT  # noqa: PLC0414
 from harness._scenario.waits import REPLICATION_DELAY as REPLICATION_DELAY  # noqa: PLC0414
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
-from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.commands import CommandCall, require_command_log
 from harness.cluster.spec import ClusterSpec as ClusterSpec  # noqa: PLC0414
 from harness.errors import BadInput
 from harness.executor import LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
-from harness.invariants import CATALOGUE, RAFT, Invariant, Violation
+from harness.invariants import Invariant, Violation
 from harness.lab import Lab
 from harness.procedures.diagnosis.node_lists import reconcile_steps
 from harness.procedures.plan import Plan
@@ -40,10 +38,11 @@ from harness.procedures.planning import lookup
 from harness.procedures.steps import DeletePod
 from harness.procedures.stop.checks import is_allowed
 from harness.procedures.stop.live import check_live_stop
-from harness.rehearsal.verdict import FAILING_VERDICTS, RunFindings, give_verdict
-from harness.report.scenario_runs import ExemptedViolation, current_log
+from harness.rehearsal.verdict import RunFindings, give_verdict
+from harness.report.scenario_runs import current_log
 from harness.report.switch_text import format_run_restarts
 from harness.runner import Pace
+from harness.runner.judge import Judgement
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 
 if TYPE_CHECKING:
@@ -168,51 +167,50 @@ def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[
     require_command_log(executor).set_results(title, exit_codes, seconds)
 
 
-def exempted_violations(outcome: Outcome) -> list[Violation]:
-    """Return the violations that :func:`assert_end` ignores.
-
-    Kube-OVN's documented procedure is known to lose quorum. While it runs, it is only held to Raft's safety properties
-    (the IDs that start with S) and to your own properties. There are no exemptions for its end state, or for any
-    other procedure.
-    """
-    if outcome.result.plan.procedure != ProcedureName.DOCUMENTED:
-        return []
-    exempt_ids = {invariant.id for invariant in CATALOGUE if invariant not in RAFT}
-    return [violation for violation in outcome.monitor.violations if violation.invariant in exempt_ids]
-
-
 def non_exempt_violations(outcome: Outcome) -> list[Violation]:
-    """Return the violations during the run and in the end state, except those from :func:`exempted_violations`."""
-    ignored = exempted_violations(outcome)
-    return outcome.monitor.at_end(outcome.end) + [
-        violation for violation in outcome.monitor.violations if violation not in ignored
-    ]
+    """Return the violations that :func:`assert_end` reports by default."""
+    return [*outcome.judge(current_log().max_stall).violations]
 
 
-def assert_end(outcome: Outcome) -> None:
-    """Assert that no invariant was violated, and that the client made enough writes for the checks to be meaningful.
+def assert_end(outcome: Outcome, *, max_stall: float | None = None, accept: Collection[str] = ()) -> None:
+    """Assert that the run violated no property, so that clients could work during it and can work now.
 
-    This does not assert that quorum was kept. Use :func:`assert_quorum_never_lost` for that. A quorum loss is accepted
-    here if the plan used ``accept_stall``, or if an injected fault caused it. It is also accepted in Kube-OVN's
-    documented procedure, and pytest's summary then lists it (see :func:`exempted_violations`).
+    The client must also have made enough writes for the checks to be meaningful.
+
+    Args:
+        max_stall: The longest write stall that you accept without a fault, in seconds. The default is ``max-stall`` in
+            ovnswap.toml, or else the limit of the property L2.
+        accept: The IDs of the properties that the run may violate, such as ``["P1", "P2"]`` for a quorum loss.
     """
     __tracebackhide__ = True
-    first_messages = {violation.invariant: violation.text for violation in reversed(exempted_violations(outcome))}
-    current_log().excused += [
-        ExemptedViolation(label_procedure(outcome.result.plan), *item) for item in first_messages.items()
-    ]
-    violations = non_exempt_violations(outcome)
-    verdict, reasons = give_verdict(RunFindings.from_problems([str(violation) for violation in violations]))
-    if verdict in FAILING_VERDICTS:
-        lines = list(reasons)
-        if outcome._session is not None:
-            during_run = [violation for violation in violations if violation.at is not None]
-            explanation = outcome._session.explain(during_run, lines)
-            lines = [*explanation.lines(), "", "all violations:", *(f"  {line}" for line in lines)]
-        raise AssertionError("\n".join(lines))
+    if max_stall is not None and not (isinstance(max_stall, int | float) and max_stall > 0):
+        raise BadInput(f"max_stall={max_stall!r} is invalid", todo="pass a number of seconds, such as max_stall=30")
+    if accept:
+        _check_property_ids(outcome, accept)
+    judgement = outcome.judge(current_log().max_stall if max_stall is None else max_stall)
+    violations = [violation for violation in judgement.violations if violation.invariant not in accept]
+    if violations:
+        raise AssertionError(_explain_violations(outcome, violations, judgement))
     if len(outcome.history.acknowledged(Database.NB)) < MIN_WRITES:
         raise AssertionError(_explain_too_few_writes(outcome))
     assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"
+
+
+def _check_property_ids(outcome: Outcome, property_ids: Collection[str]) -> None:
+    known = [prop.id for prop in outcome.monitor.properties]
+    if not property_ids or not set(known).issuperset(property_ids):
+        raise ValueError(f"expected one or more of the property IDs {', '.join(known)}, not {property_ids!r}")
+
+
+def _explain_violations(outcome: Outcome, violations: Sequence[Violation], judgement: Judgement) -> str:
+    _, reasons = give_verdict(RunFindings.from_problems([str(violation) for violation in violations]))
+    # Another violation usually explains a stall too.
+    if judgement.outages and violations[0] == judgement.outages[0].violation:
+        explanation = outcome._session.explain_stall(outcome.history, judgement.outages[0])
+    else:
+        during_run = [violation for violation in violations if violation.at is not None]
+        explanation = outcome._session.explain(during_run, reasons)
+    return "\n".join([*explanation.lines(), "", "all violations:", *(f"  {reason}" for reason in reasons)])
 
 
 def _explain_too_few_writes(outcome: Outcome) -> str:
@@ -220,7 +218,7 @@ def _explain_too_few_writes(outcome: Outcome) -> str:
     history = outcome.history
     count, seconds = len(history.acknowledged(Database.NB)), history.stopped - history.started
     problem = f"nb acknowledged too few writes to check anything: {count} in {seconds:.0f} s, minimum {MIN_WRITES}"
-    if outcome._session is not None and outcome.stall() > _NORMAL_STALL:
+    if outcome.stall(Database.NB) > _NORMAL_STALL:
         return "\n".join([*outcome._session.explain_stall(history).lines(), "", f"as a result, {problem}"])
     return (
         f"{problem} (the client writes once per second) -> make the run longer: pass pace=scenario.CAREFUL_PACE to "
@@ -234,7 +232,7 @@ def assert_quorum_never_lost(outcome: Outcome) -> None:
     if outcome.worst_margin >= 0:
         return
     lines = [str(loss) for loss in outcome.quorum_losses]
-    if outcome._session is not None and lines:
+    if lines:
         explanation = outcome._session.explain_quorum_loss()
         lines = [*explanation.lines(), "", "all quorum losses:", *(f"  {line}" for line in lines)]
     raise AssertionError("\n".join(lines))
@@ -243,10 +241,8 @@ def assert_quorum_never_lost(outcome: Outcome) -> None:
 def assert_violates(outcome: Outcome, *property_ids: str) -> None:
     """Assert that each of these properties, such as ``"P1"``, was violated during the run or in its end state."""
     __tracebackhide__ = True
-    known = [prop.id for prop in outcome.monitor.properties]
-    if not property_ids or not set(known).issuperset(property_ids):
-        raise ValueError(f"expected one or more of the property IDs {', '.join(known)}, not {property_ids}")
-    violations = [*outcome.monitor.violations, *outcome.monitor.at_end(outcome.end)]
+    _check_property_ids(outcome, property_ids)
+    violations = non_exempt_violations(outcome)
     violated = {violation.invariant for violation in violations}
     if held := [name for name in property_ids if name not in violated]:
         lines = [f"  {violation}" for violation in violations] or ["  none"]

@@ -63,6 +63,6 @@ def change_members(executor: LabExecutor, plan: Plan, members: set[str], *, kick
     support.assert_quorum_never_lost(outcome)
     assert outcome.result.kicks == kicks
     assert outcome.end.expected == {node.address for node in outcome.end.view.nodes if node.name in members}
-    assert outcome.stall() <= executor.timing.election, "no write should wait longer than one election"
+    assert outcome.stall(Database.NB) <= executor.timing.election, "no write should wait longer than one election"
     assert_pod_network_works(executor)
     return outcome

@@ -218,4 +218,4 @@ def test_documented_removal_loses_quorum(ovn: Lab) -> None:
     assert {loss.database for loss in outcome.quorum_losses} == set(DATABASES)
     assert outcome.stall(Database.NB) > cluster.timing.election
     assert outcome.stall(Database.SB) > cluster.timing.election
-    scenario.assert_end(outcome)  # No data is lost. assert_end allows this procedure's known quorum loss.
+    scenario.assert_end(outcome, accept=["P1", "P2", "L2"])  # No data is lost.

@@ -26,17 +26,12 @@ ROLES = [*LIVE_ROLES, pytest.param("dead", marks=pytest.mark.further)]
 
 ELECTION_TIMER = ClusterSpec().election_timer_ms / 1000
 """The Raft election timer, in cluster seconds."""
-NORTHD_BACKOFF = 24.0
-"""The seconds for which ovn-northd's reconnection back-off can delay sb after a leader change."""
 
 
 def assert_stalls_are_short(cluster: LabExecutor, outcome: scenario.Outcome) -> None:
     """Assert that no write waited longer than one election, and in sb also for ovn-northd to reconnect."""
-    backoff = NORTHD_BACKOFF
-    if cluster.name == "ovsdb":  # This backend's clock runs faster, but a real ovn-northd waits in real seconds.
-        backoff /= cluster.spec.time_scale
     assert outcome.stall(Database.NB) <= cluster.timing.election
-    assert outcome.stall(Database.SB) <= cluster.timing.election + backoff
+    assert outcome.stall(Database.SB) <= cluster.timing.election + cluster.timing.northd_backoff
 
 
 @pytest.mark.parametrize("members", SIZES)
@@ -107,7 +102,7 @@ def test_documented_remove_from_three_members_stalls_writes(ovn: Lab, ovn_record
     node = scenario.target(cluster, role)
     outcome = scenario.swap(cluster, documented.remove(cluster.view(), node), pace=scenario.CAREFUL_PACE)
     ovn_record(stall=outcome.stall(Database.NB), worst_margin=outcome.worst_margin)
-    scenario.assert_end(outcome)
+    scenario.assert_end(outcome, accept=["P1", "P2", "L2"])
     assert outcome.result.kicks == 2
     assert outcome.worst_margin < 0, "restarting either of the two remaining members should lose quorum"
     assert outcome.stall(Database.NB) > ELECTION_TIMER, "writes should stall for longer than the election timer"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.cluster import DATABASES
+from harness.cluster import DATABASES, Database
 from harness.procedures import documented, guarded
 from scenarios import support
 
@@ -23,13 +23,15 @@ def test_remove_then_add_gives_node_new_server_ids(
     node = support.target(executor, role)
     before = {db: executor.status(db, node).status for db in DATABASES}
     pace = support.CAREFUL_PACE if procedure == "documented" else support.Pace()
+    # The documented removal loses quorum, and the documented addition stalls writes.
+    accepted = ["P1", "P2", "L2"] if procedure == "documented" else []
     removal = support.swap(executor, PROCEDURES[procedure].remove(executor.view(), node), pace=pace)
-    support.assert_end(removal)
+    support.assert_end(removal, accept=accepted)
     addition = support.swap(executor, PROCEDURES[procedure].add(executor.view(), node), pace=pace)
     ovn_record(
         stall=max(removal.stall(), addition.stall()), worst_margin=min(removal.worst_margin, addition.worst_margin)
     )
-    support.assert_end(addition)
+    support.assert_end(addition, accept=accepted)
     assert len(addition.end.expected) == members
     for database in DATABASES:
         old, new = before[database], executor.status(database, node).status
@@ -39,4 +41,4 @@ def test_remove_then_add_gives_node_new_server_ids(
         assert new.cluster_id == old.cluster_id
     if procedure == "guarded":
         assert min(removal.worst_margin, addition.worst_margin) >= 0
-        assert max(removal.stall(), addition.stall()) <= executor.timing.election
+        assert max(removal.stall(Database.NB), addition.stall(Database.NB)) <= executor.timing.election

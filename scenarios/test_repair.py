@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.repair import repair
 from harness.rehearsal.faults.initial import inject_initial_faults
@@ -24,6 +25,6 @@ def test_repair_restores_damaged_member_without_stalling_writes(
     ovn_record(stall=outcome.stall())
     support.assert_end(outcome)
     assert len(executor.view().labelled()) == 3
-    assert outcome.stall() <= executor.timing.election, "no write should wait longer than one election"
+    assert outcome.stall(Database.NB) <= executor.timing.election, "no write should wait longer than one election"
     aside = [name for name in executor.files(node).names or () if ".aside-" in name]
     assert bool(aside) == (fault == "kicked"), "only a kicked member's files should be moved aside"

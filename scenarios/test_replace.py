@@ -29,7 +29,7 @@ def test_guarded_replace_keeps_quorum_and_every_write(
     support.assert_end(outcome)
     assert len(outcome.end.expected) == members
     support.assert_quorum_never_lost(outcome)
-    assert outcome.stall() <= executor.timing.election
+    assert outcome.stall(Database.NB) <= executor.timing.election
 
 
 def test_guarded_replace_keeps_every_write_if_member_freezes_at_kick(ovn: support.ClusterFactory, ovn_record) -> None:

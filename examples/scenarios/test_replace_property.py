@@ -8,7 +8,6 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from harness import FaultKind, Tape, scenario, strategies
-from harness.cluster import DATABASES
 from runbooks import replacement
 
 FAULT_KINDS = (FaultKind.CRASH, FaultKind.PAUSE, FaultKind.PARTITION, FaultKind.NODE_DOWN)
@@ -41,5 +40,4 @@ def test_replace_survives_one_fault(ovn, role, seed, data):
         # Three members lose quorum if one fails while another restarts. Writes can then stall until the fault ends.
         if spec.members >= 5:
             scenario.assert_quorum_never_lost(outcome)
-            for database in DATABASES:  # The limit allows for an election and for ovn-northd's reconnection.
-                assert outcome.stall(database) <= 60, f"{database} stalled"
+            assert outcome.stall() <= 60  # This allows for an election and for ovn-northd's reconnection.

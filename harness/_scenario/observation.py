@@ -31,7 +31,7 @@ from harness.procedures.steps.client_ports import probe_members
 from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
 from harness.runner import Pace, RunResult
 from harness.runner.explain.tracebacks import hide_own_frames
-from harness.runner.final_write import await_write
+from harness.runner.final_write import await_service
 from harness.runner.session import AttemptResult
 
 _NO_PLAN = Plan("", OBSERVED, None, None, ())
@@ -146,11 +146,10 @@ def _observe(
                 observation._results[-1] if plan is not None else RunResult(_NO_PLAN, steps, started, executor.now())
             )
             session.ended("done")
-            ended = executor.now()
             if settle:
                 _settle(session, client, plan)
                 if all(map(session.view().leader, DATABASES)):
-                    await_write(session, client, since=ended)
+                    await_service(session, client, session.before)
         finally:
             history = session.history = client.stop()
         if settle:

@@ -12,6 +12,7 @@ from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor
 from harness.procedures.plan import Plan
 from harness.runner import RunResult
+from harness.runner.judge import Judgement, StallLimit, judge_run
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,16 +28,24 @@ class Outcome:
     end: EndState
     worst_margin: int
     monitor: Monitor
-    quorum_losses: tuple[QuorumLoss, ...] = ()
-    _session: ScenarioExecutor | None = field(default=None, repr=False, compare=False)
+    quorum_losses: tuple[QuorumLoss, ...]
+    _session: ScenarioExecutor = field(repr=False, compare=False)
     switch_restarts: SwitchRestarts | None = None
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
     lab_events: tuple[tuple[float, str], ...] = ()
     """The time and description of each action that only the lab sees, such as a leader checker deleting a database."""
 
-    def stall(self, database: Database = Database.NB) -> float:
-        """Return the longest time, in seconds on the executor's clock, for which ``database`` acknowledged no write."""
-        return self.history.longest_stall(database)
+    def stall(self, database: Database | None = None) -> float:
+        """Return the longest time in which ``database``, or by default either one, acknowledged no write.
+
+        The time is in seconds on the executor's clock.
+        """
+        return max(map(self.history.longest_stall, DATABASES if database is None else [database]))
+
+    def judge(self, max_stall: float | None) -> Judgement:
+        """Check the run. The stall limit ``max_stall``, or else the default one, applies until the first fault."""
+        limit = StallLimit(max_stall, until=self.monitor.context.first_fault_at)
+        return judge_run(self._session.observer, self.end, self.history, limit)
 
 
 def read_end_state(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:

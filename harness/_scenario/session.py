@@ -19,6 +19,7 @@ from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.runs.explanation import Explanation, format_clock
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import current_log
 from harness.runner import Progress
@@ -103,7 +104,8 @@ class ScenarioExecutor(MonitoredExecutor):
         context, planned = self.monitor.context, create_context(plan)
         before = context.leaves, context.comes, context.gated
         context.leaves, context.comes, context.gated = planned.leaves, planned.comes, planned.gated
-        context.waived |= planned.waived  # The restarts that the plan has started may outlast it.
+        if planned.waived:  # The waiver outlasts the plan, like the restarts that the plan has started.
+            context.set_waiver(self.now(), is_waived=True)
         self.has_accepted_outage |= planned.waived
         was_waiving, self._is_plan_waiving = self._is_plan_waiving, planned.waived
         self.defers_ovs_restart |= plan.defers_ovs_restart
@@ -134,7 +136,7 @@ class ScenarioExecutor(MonitoredExecutor):
     def _end_expired_waiver(self) -> None:
         """Check quorum again if the plan that accepted an outage has ended, and the cluster has recovered from it."""
         if self.monitor.context.waived and not self._is_plan_waiving and has_recovered(self.view()):
-            self.monitor.context.waived = False
+            self.monitor.context.set_waiver(self.now(), is_waived=False)
 
     def view(self) -> ClusterView:
         with self._lock:
@@ -187,9 +189,9 @@ class ScenarioExecutor(MonitoredExecutor):
         self._explanation = self._explainer.explain_first_quorum_loss()
         return self._explanation
 
-    def explain_stall(self, history: History) -> Explanation:
+    def explain_stall(self, history: History, outage: WriteOutage | None = None) -> Explanation:
         assert self._explainer is not None
-        self._explanation = self._explainer.explain_stall(history)
+        self._explanation = self._explainer.explain_stall(history, outage)
         return self._explanation
 
     def _build_timeline(self) -> Recording:

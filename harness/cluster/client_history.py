@@ -132,6 +132,9 @@ class Client(Protocol):
     def start(self, *, sparing: bool = False) -> None:
         """Start writing. With ``sparing``, the client may skip writes that are certain to succeed."""
 
+    def write_now(self) -> None:
+        """Send a real write as soon as possible, instead of pausing or skipping it."""
+
     def stop(self) -> History:
         """Stop writing and return the whole history."""
 

@@ -40,6 +40,7 @@ class EndState:
         tool: The errors that ``ovsdb-tool check-cluster`` reported, by database, if the backend has real files.
         defers_ovs_restart: Whether the procedure leaves OVN_DB_IPS of the DaemonSets outdated on purpose.
         port_probes: The attempts to connect to the members' client ports.
+        later_history: The writes of a client that started after the run, if the client of ``history`` stopped earlier.
     """
 
     view: ClusterView
@@ -52,6 +53,7 @@ class EndState:
     tool: Mapping[Database, str] = field(default_factory=dict)
     defers_ovs_restart: bool = False
     port_probes: tuple[PortProbe, ...] = field(default=(), kw_only=True)
+    later_history: History | None = field(default=None, kw_only=True)
 
 
 class Damage(IntEnum):

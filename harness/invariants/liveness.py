@@ -14,7 +14,11 @@ from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
 from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.workloads import WorkloadsServe
 from harness.util.tagged_text import tag
+
+MAX_STALL_SECONDS = 18.0
+"""The default limit on a write stall without a fault. It allows for one election and the client's retries."""
 
 WRITE_RECOVERY_SECONDS = 60.0
 """The time, in seconds on the executor's clock, within which a write must be acknowledged if no fault is active.
@@ -27,7 +31,7 @@ class Converged(Invariant):
     """Checks that the cluster recovers after the last fault ends (:attr:`RunContext.disturbed`).
 
     The run must not end in a write stall that has lasted :data:`WRITE_RECOVERY_SECONDS` since the last fault. Callers
-    keep the client running until a write has arrived (:func:`harness.runner.final_write.await_write`).
+    keep the client running until a write has arrived (:func:`harness.runner.final_write.await_service`).
     """
 
     id = "L1"
@@ -41,8 +45,8 @@ class Converged(Invariant):
     def at_end(self, end: EndState) -> Iterable[str]:
         problems = [text for database in DATABASES for text in _convergence_problems(end.view, database)]
         problems += describe_blocked_ports(end.view, end.port_probes)
-        if end.history is not None:
-            problems += describe_missing_writes(end.history, self.context.disturbed)
+        if (history := end.later_history or end.history) is not None:
+            problems += describe_missing_writes(history.without_backoff(), self.context.disturbed)
         return problems
 
 
@@ -91,13 +95,13 @@ def _convergence_problems(view: ClusterView, database: Database) -> list[str]:
 class Terminates(Invariant):
     """Checks that the procedure completes or is refused. A refusal is only acceptable if nb and sb have a leader.
 
-    The gate checks the limit on write stalls itself, so a long stall does not change the verdict of a single run.
+    :func:`harness.runner.judge.judge_run` checks the limit on write stalls, because the caller can state another one.
     """
 
     id = "L2"
     statement = (
         "A procedure either completes, or is refused with a reason while both databases have a leader. "
-        "The gate also requires that writes never stop for more than 18 s in a fault-free run, not counting "
+        f"Without a fault, writes to nb and sb never stop for more than {MAX_STALL_SECONDS:g} s, not counting "
         "ovn-northd's reconnection back-off."
     )
     source = "ovnswap's own requirement"
@@ -173,5 +177,5 @@ def _pending_changes(status: MemberStatus) -> Iterator[tuple[str, str, str]]:
         yield f"removing {server.address}", "removing", host_of(server.address)
 
 
-LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish)
-"""The properties L1 to L3, which must hold once all faults have ended."""
+LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish, WorkloadsServe)
+"""The properties L1 to L4, which must hold once all faults have ended."""

@@ -49,6 +49,10 @@ class RunContext:
     """Whether the procedure promises to kick only after the leader has committed an entry of its own term (S11)."""
     waived: bool = False
     """Whether the operator accepts that a small cluster loses quorum while a member restarts."""
+    waiver_changes: list[float] = field(default_factory=list, kw_only=True)
+    """The times at which :meth:`set_waiver` changed ``waived``."""
+    first_fault_at: float = field(default=math.inf, kw_only=True)
+    """The time of the first fault that had an effect during the run."""
     own_term: bool = False
     """Unused. It is kept because code written for earlier releases sets it."""
     faults_end_at: float = field(default=-1.0, kw_only=True)
@@ -143,6 +147,17 @@ class RunContext:
     def has_recent_fault(self) -> bool:
         """Whether a fault started or ended so recently that the cluster may not have recovered yet."""
         return self.disturbed >= 0 and self.at - self.disturbed < FAULT_GRACE_SECONDS
+
+    def set_waiver(self, at: float, *, is_waived: bool) -> None:
+        """Record whether the operator accepts an outage from the time ``at``."""
+        if is_waived != self.waived:
+            self.waived = is_waived
+            self.waiver_changes.append(at)
+
+    def was_waived(self, at: float) -> bool:
+        """Return whether the operator had accepted an outage at the time ``at``."""
+        later_changes = sum(changed > at for changed in self.waiver_changes)
+        return self.waived if later_changes % 2 == 0 else not self.waived
 
     def abandoned_rows(self, view: ClusterView, database: Database) -> Mapping[str, frozenset[str]]:
         """Return the test client's rows in the Raft clusters that the run has discarded, by the file that stores them.

@@ -346,7 +346,10 @@ class LockedCluster:
                 view = add_evidence(self.executor, view, has_started=has_started, accepted=self._settings.accepted)
                 view = with_backups(view, self.lock.runs)
                 uid, pace = self.executor.installation.uid, self._settings.pace
-                plan = replan(request, saved_plan, view, files, uid, pace=pace, has_started=has_started)
+                max_stall = self._settings.conditions.accepted_stall
+                plan = replan(
+                    request, saved_plan, view, files, uid, pace=pace, max_stall=max_stall, has_started=has_started
+                )
                 is_current = self.executor.now() - viewed_at < _MAX_VIEW_SECONDS
                 if is_current and all(check.id != "LAST-COPY" for check in plan.refusals):
                     break

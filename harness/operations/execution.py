@@ -23,9 +23,11 @@ from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
 from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
-from harness.runner.final_write import await_write
+from harness.runner.final_write import await_service
 from harness.runner.journal import FileJournal
+from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import MonitoredExecutor
 from harness.runner.unplanned_stops import StopDetector
 
@@ -53,10 +55,9 @@ def run(
     The end state is not checked if the plan failed its preflight checks. On a real cluster, it is only checked if the
     plan completed.
     """
-    start_time, started, recorder = utc_now(), lab.executor.now(), RunRecorder(journal.record_without_timestamp)
+    start_time, started = utc_now(), lab.executor.now()
+    recorder, stop_detector = RunRecorder(journal.record_without_timestamp), StopDetector()
     client = lab.executor.client() if Capability.CLIENT in lab.executor.capabilities and not plan.refusals else None
-
-    stop_detector = StopDetector()
 
     control.poll_stop_requests = lambda: _forward_stop_request(lab.lock, control, refresh=True)
 
@@ -105,10 +106,10 @@ def run(
             unobserved = recorder.unobserved_periods(lab.executor.now())
             history = client.stop() if client is not None else None
         is_lab = Capability.FAULTS in lab.executor.capabilities
-        checks_end_state = history is not None and not isinstance(error, Interrupted) if is_lab else error is None
-        if checks_end_state:
-            end = check_end_state(lab.executor, plan, history, session.monitor, session.before, finished=error is None)
-            journal.record("judged", lost=end.lost, violations=end.violations, problems=end.problems)
+        if error is None or (is_lab and history is not None and not isinstance(error, Interrupted)):
+            limit = _select_stall_limit(lab.executor, plan, control) if error is None else NO_STALL_LIMIT
+            end = check_end_state(session, plan, history, limit, finished=error is None)
+            journal.record("judged", lost=end.lost, violations=end.all_violations, problems=end.problems)
     return RunOutcome(
         plan=plan,
         cluster_description=lab.description,
@@ -131,6 +132,13 @@ def run(
     )
 
 
+def _select_stall_limit(executor: LabExecutor, plan: Plan, control: RunControl) -> StallLimit:
+    """Return the limit for a run without a fault. A real cluster may have unknown faults, and a repair has one."""
+    is_lab = Capability.FAULTS in executor.capabilities
+    is_fault_free = is_lab and (plan.verb in MEMBERSHIP_VERBS or not executor.fired())
+    return StallLimit(control.conditions.accepted_stall) if is_fault_free else NO_STALL_LIMIT
+
+
 def _forward_stop_request(lock: LeaseLock | None, control: RunControl, *, refresh: bool) -> None:
     """Stop the run if ``ovnswap abort`` has asked for that. With ``refresh``, read the Lease first."""
     if lock is None:
@@ -142,8 +150,7 @@ def _forward_stop_request(lock: LeaseLock | None, control: RunControl, *, refres
 
 
 def _await_end_state(session: MonitoredExecutor, client: Client | None, plan: Plan, reporter: Reporter) -> None:
-    """After the last step, wait until the cluster is healthy and a further write of ``client`` has arrived."""
-    finished = session.now()
+    """After the last step, wait until the cluster is healthy and serves its clients."""
     session.ended("done")
     wait_until_settled(session)
 
@@ -151,8 +158,7 @@ def _await_end_state(session: MonitoredExecutor, client: Client | None, plan: Pl
         if plan.steps:
             reporter(Progress("note", len(plan.steps), len(plan.steps), plan.steps[-1], session.now(), text))
 
-    if client is not None:
-        await_write(session, client, since=finished, on_wait=report)
+    await_service(session, client, session.before, on_wait=report)
 
 
 def _find_lowest_tolerance(session: MonitoredExecutor) -> dict[str, int]:

@@ -33,6 +33,7 @@ def replan(
     *,
     in_lab: bool = False,
     pace: Pace = Pace(),  # noqa: B008
+    max_stall: float | None = None,
     has_started: bool = False,
 ) -> Plan:
     """Build the plan for the cluster's current state, or return ``saved_plan`` if that still matches the cluster.
@@ -41,7 +42,7 @@ def replan(
     is identified by its servers and by ``uid``, the UID of its kube-system namespace. With ``in_lab``, a lab that
     resembles the cluster is also accepted.
 
-    A user's plan is also forecast and simulated. See :func:`add_start_checks` for ``pace`` and ``has_started``.
+    The plan is also forecast and simulated. See :func:`add_start_checks` for the remaining arguments.
     """
     if saved_plan is not None:
         mismatch = (
@@ -79,7 +80,7 @@ def replan(
             f"ovnswap plan {PlanRequest.from_plan(saved_plan).subject}{procedure_option(saved_plan.procedure)}",
         )
     plan = check_unfinished_change(plan, view, inspect_files)
-    return add_start_checks(request, plan, view, inspect_files, pace=pace, has_started=has_started)
+    return add_start_checks(request, plan, view, inspect_files, pace=pace, max_stall=max_stall, has_started=has_started)
 
 
 def read_receipt_file(path: Path) -> str:

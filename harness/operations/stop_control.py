@@ -53,6 +53,7 @@ class StopConditions:
         stall: The longest acceptable write stall in seconds, or 0 for no limit.
         no_majority: Whether to stop if a database loses quorum.
         finding: Whether to stop if ``ovnswap status`` would report a new problem that blocks changes.
+        project_stall: The value of ``max-stall`` in ovnswap.toml. It applies only to simulated runs.
     """
 
     until: str = ""
@@ -60,6 +61,12 @@ class StopConditions:
     stall: float = 0.0
     no_majority: bool = False
     finding: bool = False
+    project_stall: float | None = None
+
+    @property
+    def accepted_stall(self) -> float | None:
+        """The longest write stall that a simulated run may have, or None for the default limit."""
+        return self.stall or self.project_stall
 
 
 class RunControl:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Executor
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from itertools import islice, takewhile
+from itertools import chain, islice, takewhile
 
 from harness import executors
 from harness.cluster import ClusterView
@@ -30,7 +30,6 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
 from harness.rehearsal.exposure import Exposure, measure_exposure
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.idle_stall import measure_idle_stall
@@ -336,6 +335,7 @@ def rehearse(
     schedules: int = 1,
     pairs: str = "",
     seed: int | None = None,
+    max_stall: float | None = None,
     jobs: int | None = None,
     executor: Executor | None = None,
     watch: ProgressCallback | None = None,
@@ -343,7 +343,7 @@ def rehearse(
     """Rehearse ``plan`` in the simulator, injecting one fault per run at each injection point of each step.
 
     The determinism check repeats some runs in new processes, so a calling script needs an ``if __name__ ==
-    "__main__":`` guard. ``schedules``, ``pairs`` and ``seed`` correspond to the options of ``ovnswap rehearse``.
+    "__main__":`` guard. ``schedules``, ``pairs``, ``seed`` and ``max_stall`` are options of ``ovnswap rehearse``.
 
     Args:
         cluster: The lab to run on. It must match the plan.
@@ -358,7 +358,13 @@ def rehearse(
         harness.errors.BadInput: The arguments are invalid or inconsistent.
         harness.errors.PlanStale: The plan was created for a different cluster.
     """
-    for name, number in {"runs": runs, "seconds": seconds, "schedules": schedules, "jobs": jobs}.items():
+    for name, number in {
+        "runs": runs,
+        "seconds": seconds,
+        "schedules": schedules,
+        "jobs": jobs,
+        "max_stall": max_stall,
+    }.items():
         if number is not None and not number > 0:
             raise BadInput(
                 f"{name}={number!r} is invalid", why="it must be positive", todo="omit it to use the default"
@@ -367,7 +373,7 @@ def rehearse(
         raise BadInput(f"pairs={pairs!r} is invalid", todo=f"choose from {fault_plans.PAIR_STRATEGIES}")
     plan_request = request_for_plan(plan)
     request = RehearsalRequest(
-        case=Case(plan_request, cluster or ClusterSpec(), seed=seed),
+        case=Case(plan_request, cluster or ClusterSpec(), seed=seed, max_stall=max_stall),
         words=ReplayArguments(plan_request.subject),
         lab_description="sim",
         backend="sim",
@@ -457,10 +463,6 @@ def _check_baseline(case: Case) -> None:
     if summary.verdict is not single_run.Verdict.DONE:
         seen = f"{case.wanted.procedure} failed without any injected fault, so no faults were tried"
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
-    if summary.stall_explanation is not None and has_unaccepted_stall(summary):
-        seen = f"{case.wanted.procedure} exceeded the limit on write stalls without a fault, so no faults were tried"
-        todo = "rerun with --no-faults instead of the fault options to see the cause, and fix the procedure"
-        raise BaselineFailed(seen, why=f"L2: {summary.stall_explanation.problem}", todo=todo)
 
 
 def check_targets(saved_plan: Plan, view: ClusterView) -> None:
@@ -493,6 +495,8 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
         fault_free_stall=max(fault_free.stalls),
         command_step_count=len({point.step for point in points if point.is_before_command}),
     )
+    if fault_free.has_failed:  # No stall limit applies to the runs with faults, so they might all pass.
+        cases = replace(cases, cases=chain([request.case], cases.cases), total=cases.total + 1)
     if request.backend != "sim":
         translated = translate_to_backend(request.case, request.backend).wanted
         cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))

@@ -40,12 +40,10 @@ from harness.rehearsal.faults.context import FaultContext
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.old_files import faulty_nodes
-from harness.rehearsal.stall_limit import select_limited_history
 from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import (
     CONVERGENCE_TIMEOUT,
     FAILING_VERDICTS,
-    MAX_STALL_SECONDS,
     Oracle,
     Verdict,
     departing_and_joining_nodes,
@@ -54,7 +52,7 @@ from harness.rehearsal.waiver import StallWaiver
 from harness.runner import Pace, Progress
 from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
-from harness.runner.final_write import await_write
+from harness.runner.final_write import await_service, await_write
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
@@ -144,8 +142,6 @@ class RunSummary:
     """Whether nb or sb had no quorum at the end, or regained it only because the lab undid a permanent fault."""
     explanation: Explanation | None = None
     """The explanation of a failed run. A refused run has one if its event log was kept."""
-    stall_explanation: Explanation | None = None
-    """The explanation of a write stall above the gate's limit, if the run had no fault and otherwise passed."""
     northd_backoff: float = 0.0
     """The part of the longest write stall that is due to the simulated ovn-northd's reconnection back-off."""
     unobserved: float = 0.0
@@ -184,6 +180,14 @@ class RunSummary:
     @property
     def has_failed(self) -> bool:
         return self.verdict in FAILING_VERDICTS
+
+    @property
+    def is_unacceptable_refusal(self) -> bool:
+        """Whether a Python procedure or an export refused to run although the cluster had no fault."""
+        case = self.case
+        is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
+        must_complete = is_python_procedure(case.wanted.procedure) or case.export is not None
+        return self.verdict is Verdict.REFUSED and is_fault_free and must_complete
 
 
 def run_traced(case: Case) -> tuple[RunSummary, tuple[Edit, ...]]:
@@ -293,7 +297,8 @@ class RehearsalRun:
             self._end_faults_and_settle()
             if self._may_retry:
                 self._retry_refused()
-            self._await_last_write()
+            if self._outcomes[-1] == "done" and self._has_leaders():
+                await_service(self._lab, client, self._oracle.before)
         except NoEffect:
             return
         finally:
@@ -314,14 +319,9 @@ class RehearsalRun:
             problems += describe_blocked_ports(view := self._lab.view(), probe_members(self._lab, view))
         # If the misconfigured node was already a leader, the fault alone stops the writes.
         if is_done or self._case.new_node in self._injector.affected_nodes:
-            await_write(self._lab, client, since=self._lab.now())
+            await_write(self._lab, client)
             problems += describe_missing_writes(client.history().without_backoff(), self._oracle.context.disturbed)
         self._oracle.interim_violations += (Violation(Converged.id, problem) for problem in problems)
-
-    def _await_last_write(self) -> None:
-        """Keep the client running if it is in a write stall, until the stall ends or is long enough to be a failure."""
-        if self._outcomes[-1] == "done" and self._has_leaders():
-            await_write(self._lab, self._lab.client(), since=self._lab.now() - MAX_STALL_SECONDS)
 
     @property
     def _may_retry(self) -> bool:
@@ -571,12 +571,6 @@ class RehearsalRun:
         needs_explanation = verdict in FAILING_VERDICTS or (tell and verdict is Verdict.REFUSED)
         undelayed = self._history.without_backoff()
         stall = max(undelayed.longest_stall(database) for database in Database)
-        limited = select_limited_history(self._history, self._case.max_stall)
-        if self._case.max_stall is None:
-            is_over_limit = self._waiver.measure_unwaived_stall(limited) > MAX_STALL_SECONDS
-        else:
-            is_over_limit = max(nb, sb) > self._case.max_stall
-        has_long_stall = verdict is Verdict.DONE and not self._case.hits and is_over_limit
         return RunSummary(
             case=self._case,
             verdict=verdict,
@@ -595,7 +589,6 @@ class RehearsalRun:
             ends_without_quorum=self._oracle.ends_without_quorum or self._has_lost_quorum_permanently,
             sent=hashlib.sha256("\n".join(self._injector.monitor.sent).encode()).hexdigest()[:16],
             explanation=self._explain(reasons) if needs_explanation else None,
-            stall_explanation=self._create_explainer().explain_stall(limited) if has_long_stall else None,
             northd_backoff=max(nb, sb) - stall,
             unobserved=self._timeline.seconds_unobserved,
             leftovers=self._oracle.leftovers,
@@ -607,6 +600,8 @@ class RehearsalRun:
         )
 
     def _explain(self, reasons: tuple[str, ...]) -> Explanation:
+        if self._oracle.outage is not None and self._history is not None:
+            return self._create_explainer().explain_stall(self._history, self._oracle.outage)
         observer = self._oracle.observer
         violations = [violation for violation in observer.monitor.violations if str(violation) in reasons]
         return self._create_explainer().explain(violations, reasons)

@@ -17,23 +17,20 @@ from harness.errors import BadInput, NothingToDo
 from harness.executor import FileContents, LabExecutor, WaitTimeout, find_optional_method
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
 from harness.invariants.damage import rate_damage
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.old_files import faulty_nodes
+from harness.runner.judge import NO_STALL_LIMIT, Judgement, StallLimit, judge_run
+from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import Observer, check_files, end_state, last_copies
 from harness.util.tagged_text import find_tag, tag
 
 CONVERGENCE_TIMEOUT = 600.0
 """The simulated seconds within which the cluster must become healthy after all faults have ended."""
-
-MAX_STALL_SECONDS = 18.0
-"""The longest write stall, in simulated seconds, that a procedure may cause without faults.
-
-It allows for one worst-case election plus the client's retries (ovsdb/raft.c).
-"""
 
 INEFFECTIVE_RUN_REASONS = ("the fault had no effect",)
 """The reasons reported for a void run, which is one that tested nothing because no fault had an effect."""
@@ -126,7 +123,7 @@ class Oracle:
         self._request = case.wanted
         self._new_node = case.new_node
         self._lab = lab
-        self._before = view = lab.view()
+        self.before = view = lab.view()
         self._departing, self._joining = departing_and_joining_nodes(case.wanted)
         self._members = frozenset(node.address for node in view.labelled())
         self.context = RunContext(
@@ -143,6 +140,11 @@ class Oracle:
         self.monitor = Monitor(CATALOGUE, self.context)
         self.observer = Observer(lab, self.monitor)
         self._last = self.reason = ""
+        # A repair or a recovery starts from a fault, which may already have stopped the writes.
+        repairs_fault = case.wanted.verb not in MEMBERSHIP_VERBS and bool(self.context.forgiven)
+        self._limit = NO_STALL_LIMIT if repairs_fault else StallLimit(case.max_stall)
+        self.outage: WriteOutage | None = None
+        """The write outage that fails the run, if nothing else does."""
         self._changed = False
         self.unhealed_nodes: tuple[str, ...] = ()
         self.ends_without_quorum = False
@@ -180,13 +182,12 @@ class Oracle:
         has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
         tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
         self.ends_without_quorum = tolerance < 0
-        invalid = self.monitor.at_end(end, (Grade.RUN,)) + self.monitor.violations_with_grade(Grade.RUN)
-        if any(violation.invariant == "M2" for violation in invalid):
+        judgement = self._judge(end, history)
+        if any(violation.invariant == "M2" for violation in judgement.invalid):
             return RunFindings(is_void=True)
-        unsafe = self.monitor.violations_with_grade(Grade.SAFETY) + self.monitor.at_end(end, (Grade.SAFETY,))
-        if unsafe:
-            self.leftovers = _format_violations(self.monitor.at_end(end, (Grade.ORDER,)))
-            return RunFindings(unsafe=_format_violations(unsafe))
+        if judgement.unsafe:
+            self.leftovers = _format_violations([found for found in judgement.incomplete if found.at is None])
+            return RunFindings(unsafe=_format_violations(judgement.unsafe))
         if self.interim_violations:
             return RunFindings(leftovers=_format_violations(self.interim_violations))
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
@@ -208,29 +209,38 @@ class Oracle:
             if self._changed:
                 reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
             return RunFindings(stop=(reason,))
+        return self._check_final_state(end, judgement, history, plan)
+
+    def _check_final_state(
+        self, end: EndState, judgement: Judgement, history: History | None, plan: Callable[[], Plan]
+    ) -> RunFindings:
+        """Return the findings of a safe run that had to finish."""
         problems = partial_heal.problems(end.view, self.unhealed_nodes) or _format_violations(
-            self._end_state_violations(end, history)
+            self._end_state_violations(judgement, history)
         )
         if not problems:
-            problems = _format_violations(invalid + self._check_idempotence(plan))
+            problems = _format_violations([*judgement.invalid, *self._check_idempotence(plan)])
+        if not problems and judgement.outages:
+            self.outage = judgement.outages[0]
+            problems = _format_violations([self.outage.violation])
         if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._new_node, problems):
             return RunFindings(stop=explained)
         return RunFindings(leftovers=problems)
 
-    def _end_state_violations(self, end: EndState, history: History | None) -> list[Violation]:
-        """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""
-        if self._last == "done":
-            try:  # Wait for the end state, because a pod that a liveness probe killed may still be restarting.
-                self._lab.wait(
-                    lambda: not self._current_violations(history), CONVERGENCE_TIMEOUT, "the expected end state"
-                )
-            except WaitTimeout:
-                return self.monitor.violations_with_grade(Grade.ORDER) + self._current_violations(history)
-            return self.monitor.violations_with_grade(Grade.ORDER)
-        return self.monitor.violations_with_grade(Grade.ORDER) + self.monitor.at_end(end, (Grade.ORDER,))
+    def _judge(self, end: EndState, history: History | None) -> Judgement:
+        return judge_run(self.observer, end, history, NO_STALL_LIMIT if self.context.hits else self._limit)
 
-    def _current_violations(self, history: History | None) -> list[Violation]:
-        return self.monitor.at_end(self._read_end_state(history), (Grade.ORDER,))
+    def _end_state_violations(self, judgement: Judgement, history: History | None) -> Sequence[Violation]:
+        """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""
+
+        def has_end_state() -> bool:
+            return not self.monitor.at_end(self._read_end_state(history), (Grade.ORDER,))
+
+        if self._last != "done" or not judgement.incomplete:
+            return judgement.incomplete
+        with suppress(WaitTimeout):  # A pod that a liveness probe killed may still be restarting.
+            self._lab.wait(has_end_state, CONVERGENCE_TIMEOUT, "the expected end state")
+        return self._judge(self._read_end_state(history), history).incomplete
 
     def _check_idempotence(self, plan: Callable[[], Plan]) -> list[Violation]:
         """Check that planning a finished procedure again finds nothing to do.
@@ -273,7 +283,7 @@ class Oracle:
     def _read_end_state(self, history: History | None) -> EndState:
         view = self._lab.view()
         deleted = [name for name in self._departing if view.node(name) is None]
-        removed = {*_addresses(view, self._departing), *_addresses(self._before, deleted), *self.context.taken_out}
+        removed = {*_addresses(view, self._departing), *_addresses(self.before, deleted), *self.context.taken_out}
         # If a recovery is rerun while a node is powered off, it drops that node, so do not expect it as a member.
         if self._request.verb == PlanVerb.RECOVER:
             powered_off = {
@@ -281,7 +291,7 @@ class Oracle:
             }
             removed |= {*_addresses(view, [*powered_off])} - {*view.node_ips}
         expected = (self._members | {*_addresses(view, self._joining)}) - removed
-        end = end_state(self._lab, history, frozenset(expected), self._departing, self._before)
+        end = end_state(self._lab, history, frozenset(expected), self._departing, self.before)
         end = replace(end, defers_ovs_restart=self._request.defer_ovs_restart)
         rows = {key: rows for key, rows in end.rows.items() if key[1] not in self.unhealed_nodes}
         return replace(end, view=partial_heal.without_broken_nodes(end.view, self.unhealed_nodes), rows=rows)

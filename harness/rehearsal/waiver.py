@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
-from harness.cluster import DATABASES
-from harness.cluster.client_history import History
 from harness.procedures.steps import RemoveStale, RollNextPod, Step
 from harness.procedures.steps.base import Removal
 from harness.runner.runner import Progress
@@ -34,8 +31,6 @@ class StallWaiver:
     def __init__(self, observer: Observer, *, is_accepted: bool) -> None:
         self._observer, self._is_accepted = observer, is_accepted
         self._waived_steps: tuple[int, ...] = ()
-        self._switch_times = [-math.inf]
-        """The times at which the waiver was turned off and on, alternately."""
         observer.monitor.context.waived = False
 
     def start_attempt(self, steps: Sequence[Step]) -> None:
@@ -45,10 +40,4 @@ class StallWaiver:
         context, is_waived = self._observer.monitor.context, progress.number in self._waived_steps
         if progress.kind == "started" and not progress.step.read_only and is_waived != context.waived:
             self._observer.catch_up()  # The effects of the previous step are checked under its own rules.
-            context.waived = is_waived
-            self._switch_times.append(progress.at)
-
-    def measure_unwaived_stall(self, history: History) -> float:
-        """Return the length of the longest write stall that started while the waiver was off."""
-        periods = zip(self._switch_times[::2], [*self._switch_times[1::2], math.inf], strict=False)
-        return max(history.longest_stall_starting_within(db, *period) for period in periods for db in DATABASES)
+            context.set_waiver(progress.at, is_waived=is_waived)

@@ -68,7 +68,7 @@ class RunOutcome:
     def failures(self) -> tuple[str, ...]:
         """Return the unexpected outages, lost writes and violations of the final state."""
         outages = tuple(message for message, predicted in self.quorum_loss_messages.items() if not predicted)
-        return (*outages, *self.end.lost, *self.end.violations) if self.end is not None else outages
+        return (*outages, *self.end.lost, *self.end.all_violations) if self.end is not None else outages
 
     @property
     def quorum_loss_messages(self) -> dict[str, bool]:
@@ -232,10 +232,10 @@ def end_lines(end: EndCheckResult, *, has_tested_writes: bool = True) -> list[st
         leader_text = f"leader {clean(leader)}" if leader else "no leader"
         lines.append(f"{name}:      {format_count(len(members), 'member')} ({', '.join(members)}), {leader_text}")
     lines += [f"problem: {clean(problem)}" for problem in end.problems]
-    lines += [f"BROKEN:  {clean(violation)}" for violation in end.violations]
+    lines += [f"BROKEN:  {clean(violation)}" for violation in end.all_violations]
     if end.unchecked_ports:
         lines.append(f"warning: {clean(end.unchecked_ports)}")
-    if end.problems or end.violations or end.lost:
+    if end.problems or end.all_violations or end.lost:
         return lines
     if end.unfinished_change is not None:
         lines.append("end:     all members are caught-up voters; addresses and labels were not checked")
@@ -291,8 +291,8 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
         "members": {name: list(members) for name, members in end.members.items()},
         "leaders": dict(end.leaders),
         "problems": list(end.problems),
-        "violations": list(end.violations),
-        "inOrder": not (end.problems or end.violations or end.lost),
+        "violations": list(end.all_violations),
+        "inOrder": not (end.problems or end.all_violations or end.lost),
         "unfinishedChange": unfinished and {"description": unfinished.description, "advice": unfinished.advice},
     }
     return {

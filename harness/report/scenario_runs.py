@@ -45,37 +45,25 @@ class RunMetrics:
     longest_stall: float
 
 
-@dataclass(frozen=True, slots=True)
-class ExemptedViolation:
-    """An invariant violation that ``assert_end`` tolerated, because Kube-OVN's documented procedure is known for it.
-
-    ``message`` is the first message about that invariant in the run.
-    """
-
-    procedure: str
-    property_id: str
-    message: str
-
-
 @dataclass(slots=True)
 class RunLog:
-    """The measurements of the procedure runs in one or more tests. ``excused`` lists the tolerated violations.
+    """The measurements of the procedure runs in one or more tests.
 
     If ``records_timelines`` is true, each run sets ``build_timeline`` to a function that returns its timeline.
     """
 
     runs: list[RunMetrics] = field(default_factory=list)
-    excused: list[ExemptedViolation] = field(default_factory=list)
     records_timelines: bool = False
     build_timeline: Callable[[], Recording] | None = None
     versions: set[Versions] = field(default_factory=set)
     """The releases of the clusters that the tests used."""
+    max_stall: float | None = None
+    """The limit on write stalls that ovnswap.toml states for the test."""
 
     def to_data(self) -> dict[str, Any]:
         """Return plain values that pytest-xdist can send from a worker to the controller."""
         data = {
             "runs": list(map(asdict, self.runs)),
-            "excused": list(map(asdict, self.excused)),
             "versions": list(map(asdict, self.versions)),
         }
         plain: dict[str, Any] = json.loads(json.dumps(data))  # xdist rejects subclasses of str, such as tagged text.
@@ -84,7 +72,6 @@ class RunLog:
     def extend(self, data: dict[str, Any]) -> None:
         """Add the entries of a log that was serialized with :meth:`to_data`."""
         self.runs += [RunMetrics(**run) for run in data["runs"]]
-        self.excused += [ExemptedViolation(**violation) for violation in data["excused"]]
         self.versions |= {
             Versions(tuple(entry["kubernetes"]), entry["kube_ovn"], entry["ovs"]) for entry in data.get("versions", ())
         }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 
-from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, RunMetrics
+from harness.report.scenario_runs import RunConditions, RunLog, RunMetrics
 
 HEADINGS = ("procedure", "conditions", "examples", "worst quorum margin", "longest write stall")
 TEXT_COLUMNS = 2
@@ -25,8 +25,6 @@ def format_summary(log: RunLog) -> dict[str, list[str]]:
         lines = sections[f"procedures on {backend}"] = [*_format_table(runs), LEGEND]
         if any(run.conditions == RunConditions.FAULTS and run.worst_margin < 0 for run in runs):
             lines += FAULT_LEGEND
-    if log.excused:
-        sections["violations exempted by assert_end"] = _format_exempted(log.excused)
     return sections
 
 
@@ -46,14 +44,3 @@ def _format_table(runs: Sequence[RunMetrics]) -> list[str]:
         )
         for row in rows
     ]
-
-
-def _format_exempted(violations: Sequence[ExemptedViolation]) -> list[str]:
-    messages: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for violation in violations:
-        messages[violation.procedure, violation.property_id].append(violation.message)
-    lines = [
-        f"{procedure}: {property_id} in {len(examples)} run{'s' * (len(examples) != 1)}, for example: {min(examples)}"
-        for (procedure, property_id), examples in sorted(messages.items())
-    ]
-    return [*lines, "to fail on quorum loss, also call scenario.assert_quorum_never_lost"]

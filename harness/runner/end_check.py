@@ -6,18 +6,20 @@ import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, health
+from harness.cluster import CENTRAL, DATABASES, Pod, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.problems import describe_unchecked_ports
 from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.executor import LabExecutor, WaitTimeout
-from harness.invariants import EndState, Grade, Monitor, NoLostWrite, violations
+from harness.invariants import EndState, Monitor, NoLostWrite, violations
 from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitVoter
 from harness.procedures.steps.client_ports import probe_until_open
-from harness.runner.session import end_state
+from harness.runner.judge import StallLimit, judge_run
+from harness.runner.session import MonitoredExecutor, end_state
 from harness.util.tagged_text import find_tag
 
 SETTLE_TIMEOUT = 120.0
@@ -54,6 +56,13 @@ class EndCheckResult:
     """The change during which a restore ran. The settings that it has yet to update were not checked."""
     unchecked_ports: str = ""
     """The reason why the members' client ports were not all checked, or ""."""
+    outages: tuple[WriteOutage, ...] = ()
+    """The write outages that the run must not have had, with the worst first."""
+
+    @property
+    def all_violations(self) -> tuple[str, ...]:
+        """The violations, followed by that of the worst outage."""
+        return (*self.violations, *(str(outage.violation) for outage in self.outages[:1]))
 
 
 def wait_until_settled(executor: LabExecutor) -> None:
@@ -78,31 +87,34 @@ def _is_unlisted(pod: Pod) -> bool:
 
 
 def check_end_state(
-    executor: LabExecutor,
+    session: MonitoredExecutor,
     plan: Plan,
     history: History | None,
-    monitor: Monitor,
-    before: ClusterView | None,
+    limit: StallLimit,
     *,
     finished: bool,
     defers_ovs_restart: bool = False,
+    later_history: History | None = None,
 ) -> EndCheckResult:
-    """Check the end state of a run that ``monitor`` has observed. ``before`` is the initial state of the cluster.
+    """Check the end state of a run that ``session`` has observed.
 
     An unfinished run only has to satisfy the safety properties. Lost rows are only checked if there is a client
-    ``history``. ``defers_ovs_restart`` is needed only if ``plan`` does not contain the steps that ran.
+    ``history``. ``defers_ovs_restart`` is needed only if ``plan`` does not contain the steps that ran. See
+    :class:`EndState` for ``later_history``.
     """
+    executor, monitor = session.inner, session.monitor
     _wait_for_followers(executor, plan, history)
     port_probes = probe_until_open(executor) if finished else ()
-    end = replace(_read_end_state(executor, plan, history), before=before, port_probes=port_probes)
-    end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart)
-    grades = (Grade.SAFETY, Grade.ORDER) if finished else (Grade.SAFETY,)
+    end = replace(_read_end_state(executor, plan, history), before=session.before, port_probes=port_probes)
+    end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart, later_history=later_history)
+    judgement = judge_run(session.observer, end, history, limit)
     change = _find_unfinished_change(plan)
     exempt = _list_properties_of_change(plan) if change is not None else ()
-    at_end = [violation for violation in monitor.at_end(end, grades) if violation.invariant not in exempt]
-    lost = tuple(v.text for v in at_end if v.invariant == NoLostWrite.id and history is not None)
-    during_run = [v for grade in grades for v in monitor.violations_with_grade(grade)]
-    others = [str(v) for v in (*during_run, *at_end) if v.invariant != NoLostWrite.id]
+    found = (*judgement.unsafe, *(judgement.incomplete if finished else ()))
+    # The violations during the run come first, because they usually explain those of the end state.
+    found = tuple(sorted((v for v in found if v.invariant not in exempt), key=lambda v: v.at is None))
+    lost = tuple(v.text for v in found if v.invariant == NoLostWrite.id and v.at is None and history is not None)
+    others = [str(v) for v in found if v.invariant != NoLostWrite.id]
     pairs = {database.value: end.view.leader(database) for database in DATABASES}
     return EndCheckResult(
         members={database.value: health.member_hosts(end.view, database) for database in DATABASES},
@@ -115,6 +127,7 @@ def check_end_state(
         unchecked_databases=_find_unchecked_databases(end),
         unfinished_change=change,
         unchecked_ports=describe_unchecked_ports(end.view, end.port_probes),
+        outages=judgement.outages,
     )
 
 

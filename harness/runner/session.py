@@ -171,7 +171,7 @@ class Observer:
         for at, fault, changed in self.lab.fired()[self._forwarded_faults :] if self._reports_faults else ():
             self._forwarded_faults += 1
             if changed:
-                world.disturbed = at
+                world.disturbed, world.first_fault_at = at, min(at, world.first_fault_at)
                 world.fault_history.record(at, fault, self._find_addresses(fault.nodes))
                 if FAULT_PROPERTIES[fault.kind].loses_acknowledged_data:
                     world.forgetful.update(fault.nodes)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from harness import executors
 from harness.executors.kind import requirements
-from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, RunMetrics
+from harness.report.scenario_runs import RunConditions, RunLog, RunMetrics
 from harness.report.scenario_summary import format_summary
 from harness.util.hypothesis_settings import SETTINGS_ATTRIBUTE, adapt_to_clusters
 from tests.support.cli import ovnswap
@@ -104,12 +104,10 @@ def test_summary_shows_worst_values_for_each_procedure_and_condition() -> None:
             RunMetrics("sim", "guarded add", RunConditions.NO_FAULTS, 0, 1.0),
             RunMetrics("ovsdb", "guarded add", RunConditions.NO_FAULTS, 0, 9.0),
         ],
-        [ExemptedViolation("documented remove", "P2", "no quorum")] * 2,
     )
-    ovsdb, sim, excused = format_summary(log).values()
+    ovsdb, sim = format_summary(log).values()
     assert [line.split()[-4:-1] for line in sim[1:3]] == [["2", "0", "2.5"], ["1", "-1", "40.0"]]
     assert ovsdb[1].split()[-4:-1] == ["1", "0", "9.0"]
-    assert excused[0].startswith("documented remove: P2 in 2 runs")
 
 
 @pytest.mark.slow

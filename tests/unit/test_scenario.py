@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
-import execnet
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
@@ -16,10 +15,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
-from harness.report.scenario_runs import ExemptedViolation, RunConditions, RunLog, collect
+from harness.report.scenario_runs import RunConditions, RunLog, collect
 from harness.runner import Pace
 from harness.runner.explain import remedies
-from harness.util.tagged_text import tag
 from tests.support.cli import OLD_NODE
 
 
@@ -64,13 +62,13 @@ def test_summary_calls_built_in_plan_with_own_steps_custom() -> None:
     assert [run.procedure for run in log.runs] == ["custom remove"]
 
 
-def test_final_assertion_logs_but_allows_quorum_loss_of_documented_procedure() -> None:
+def test_final_assertion_fails_quorum_loss_of_documented_procedure_unless_it_is_accepted() -> None:
     log = RunLog()
     with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab, collect(log):
         outcome = scenario.swap(lab, documented.remove(lab.view(), OLD_NODE), pace=scenario.CAREFUL_PACE)
+    with pytest.raises(AssertionError, match="P2: "):
         scenario.assert_end(outcome)
-    assert "P2" in {violation.invariant for violation in scenario.exempted_violations(outcome)}
-    assert ("documented remove", "P2") in [(exempted.procedure, exempted.property_id) for exempted in log.excused]
+    scenario.assert_end(outcome, accept=["P2"])
     assert [(run.conditions, run.worst_margin) for run in log.runs] == [(RunConditions.NO_FAULTS, -1)]
     with pytest.raises(AssertionError):
         scenario.assert_quorum_never_lost(outcome)
@@ -150,11 +148,6 @@ def test_remove_finishes_if_pods_became_ready_within_same_second() -> None:
     with closing(executors.create("sim", ClusterSpec(members=5, versions=V1_13_OVS_3_1), tape=Tape(seed=855))) as lab:
         old_node = scenario.target(lab, "leads-neither")
         scenario.assert_end(scenario.swap(lab, guarded.remove(lab.view(), old_node)))
-
-
-def test_run_log_can_be_sent_by_xdist_if_message_has_tags():
-    log = RunLog(excused=[ExemptedViolation("documented remove", "P1", tag("nb loses quorum", "symptom"))])
-    assert execnet.loads(execnet.dumps(log.to_data()))["excused"][0]["message"] == "nb loses quorum"
 
 
 @pytest.mark.slow

@@ -31,7 +31,7 @@ from harness.addons.lab.sandbox import bubblewrap
 from harness.cluster.ovs_restart.counting import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import campaign, is_cancelled
 from harness.report.page.svg import format_time
 from harness.report.switch_text import format_run_restarts, serialize_restarts

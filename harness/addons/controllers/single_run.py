@@ -41,8 +41,8 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.report.page.svg import format_time
+from harness.runner.judge import StallLimit
 from harness.util.phrases import count_noun
 
 WARM_UP_SECONDS = 60.0
@@ -128,6 +128,8 @@ class Controller:
     command: str
     directory: Path
     manifests: Path | None = None
+    max_stall: float | None = None
+    """The longest write stall that the user accepts, in seconds, or None for the default limit."""
 
     @property
     def program(self) -> Path:
@@ -439,6 +441,7 @@ def run_controller(
         changes = tuple(tracker.changes)
         exit_codes = running.exit_codes[fault is not None :] if running is not None else []
         start = sum(event_starts)
+        # After this time, the fault or the machine event can cause an outage regardless of what the controller does.
         fault_free_until = (
             0.0 if fault and fault.fault in SERVER_FAULTS else math.inf if keeps_quorum(event, spec.members) else start
         )
@@ -446,7 +449,7 @@ def run_controller(
             lab,
             changes,
             exit_codes,
-            fault_free_until=fault_free_until,
+            limit=StallLimit(controller.max_stall if controller else None, until=fault_free_until),
             finished=finished or bool(exit_codes) or stopped(),
         )
         reasons = tuple(failure._replace(at=failure.at - start) if failure.at else failure for failure in failures)
@@ -491,43 +494,22 @@ def _find_failures(
     changes: Sequence[RecordedRequest],
     exit_codes: Sequence[int],
     *,
-    fault_free_until: float,
+    limit: StallLimit,
     finished: bool,
 ) -> Iterator[ControllerFailure]:
     """Yield the reasons why the run failed, most severe first.
 
-    ``exit_codes`` holds the controller's exit codes, excluding the first exit in a run with a fault. Write outages
-    count only if they end before the time ``fault_free_until``. After that time, the injected fault or the machine
-    event can cause an outage regardless of what the controller does.
+    ``exit_codes`` holds the controller's exit codes, excluding the first exit in a run with a fault.
     """
     now, last = lab.cluster.now(), _describe_last_change(changes, math.inf)
     nodes = [node["metadata"] for node in lab.cluster.kube.store.list("Node")]
-    result: PracticeResult = lab.server.call_between_requests(lab.practice.end)
+    result: PracticeResult = lab.server.call_between_requests(partial(lab.practice.end, limit))
     for message in (*result.end.lost, *result.end.violations):
         if not is_tidiness_violation(message):
             yield ControllerFailure("unsafe", message, last)
-    outages = list[ControllerFailure]()
-    for database in DATABASES:
-        losses = [
-            margin.at
-            for margin in result.recording.margins[database]
-            if margin.tolerated_failures is None or margin.tolerated_failures < 0
-        ]
-        for since, until in (
-            gap for gap in result.history.without_backoff().gaps(database) if gap[1] < fault_free_until
-        ):
-            lost, seconds = next((at for at in losses if since <= at < until), None), until - since
-            if lost is not None:
-                message = f"{database} loses quorum at {format_time(lost)} and accepts no writes for {seconds:.0f} s"
-                outages.append(
-                    ControllerFailure("unsafe", message, _describe_last_change(changes, lost), seconds, lost)
-                )
-            elif seconds > MAX_STALL_SECONDS:
-                message = f"{database} accepts no writes for {seconds:.0f} s, starting at {format_time(since)}"
-                outages.append(
-                    ControllerFailure("unsafe", message, _describe_last_change(changes, since), seconds, since)
-                )
-    yield from sorted(outages, key=lambda outage: outage.at)
+    for outage in sorted(result.end.outages, key=lambda outage: outage.start):
+        at = outage.start if outage.lost_quorum_at is None else outage.lost_quorum_at
+        yield ControllerFailure("unsafe", str(outage.violation), _describe_last_change(changes, at), outage.seconds, at)
     for meta in nodes:
         if "deletionTimestamp" in meta:
             finalizers = ", ".join(meta["finalizers"])

@@ -24,9 +24,6 @@ from harness.addons.gate.result import (
     PullRequestResult,
     StageResult,
     compute_metrics,
-    convert_stall_to_failure,
-    describe_long_stall,
-    find_long_stall,
     group_failures,
     is_failed_run,
 )
@@ -34,7 +31,6 @@ from harness.addons.gate.settings import GateSettings
 from harness.addons.gate.stages import Combination, GateStage, StageCase
 from harness.addons.gate.subject import Subject
 from harness.rehearsal.case import Case
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import failure_key
@@ -103,13 +99,6 @@ class StageRunner:
     def _deciding_runs(self) -> list[StageRun]:
         """The runs that are neither exempt nor inherited."""
         return [run for run in self.counted_runs if not self._is_inherited(run)]
-
-    @property
-    def is_healthy_without_faults(self) -> bool:
-        """Whether there were fault-free runs, and none of them failed or stalled writes for too long."""
-        runs = [(variant, summary) for _, variant, summary in self._runs if not summary.case.hits]
-        has_failure = any(is_failed_run(summary, variant) for variant, summary in runs)
-        return bool(runs) and not has_failure and find_long_stall(self._runs) is None
 
     def run_cases(
         self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case] = ()
@@ -211,7 +200,7 @@ class StageRunner:
             self._settings.on_first_failure(len(self._runs), summary)
         self._failed_count += has_failed
         self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
-        return stage_case.stage in FAULT_FREE_STAGES and (has_failed or has_unaccepted_stall(summary))
+        return stage_case.stage in FAULT_FREE_STAGES and has_failed
 
     def _is_complete(self, stage: GateStage) -> bool:
         return self._schedule.is_complete(stage.name) and all(lost.stage != stage.name for lost in self._lost)
@@ -316,8 +305,6 @@ class StageRunner:
     def result(self, subject: Subject, digest: str) -> GateResult:
         """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
         runs, counted, deciding = self._runs, self.counted_runs, self._deciding_runs
-        longest = find_long_stall(deciding)
-        stalls = self._group_failures(convert_stall_to_failure(run) for run in deciding if run[1:] == longest)
         handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
@@ -334,16 +321,13 @@ class StageRunner:
             skipped_variants=(),
             stages=tuple(map(self._summarize_stage, self._stages)),
             failures=self._group_failures(map(self._put_new_problem_first, deciding)),
-            inherited_failures=self._group_failures(map(convert_stall_to_failure, filter(self._is_inherited, runs))),
+            inherited_failures=self._group_failures(filter(self._is_inherited, runs)),
             pull_request=self._summarize_pull_request(),
             tolerated_failures=tuple(self._group_exempt_runs()),
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
             incomplete_reason=INTERRUPTED if self._settings.should_stop() else self._stop_reason,
             strict=self._settings.strict,
-            long_stall_description=describe_long_stall(deciding),
-            long_stall=stalls[0] if stalls else None,
-            long_stall_case=longest[1].case if longest else None,
             min_coverage=self._settings.min_coverage,
             unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(self._covered), combinations),
@@ -354,5 +338,4 @@ class StageRunner:
 
 
 def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:
-    """Return the runs that failed or exceeded the limit on write stalls."""
-    return [run for run in runs if is_failed_run(run[2], run[1]) or has_unaccepted_stall(run[2])]
+    return [run for run in runs if is_failed_run(run[2], run[1])]

@@ -123,7 +123,6 @@ def _gate_plan(
         own = [describe_for_python(finding, steps) for finding in own]
         compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
     findings = dict.fromkeys([*result.rate_findings(own), *compared])
-    long_stall = result.long_stall and _describe_in_user_terms(subject, result.long_stall)
     return replace(
         result,
         findings=tuple(map(names.rename_in_finding, findings)),
@@ -133,8 +132,6 @@ def _gate_plan(
         failures=failures,
         exposures=find_exposures(runs.all_runs),
         waived_steps=_find_waived_steps(subject, applicable),
-        long_stall=long_stall,
-        long_stall_explanation=long_stall.shortest_run.explanation if long_stall else None,
         inherited_failures=tuple(_describe_in_user_terms(subject, failure) for failure in result.inherited_failures),
     )
 

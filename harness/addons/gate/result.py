@@ -20,18 +20,10 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
 from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
 from harness.cluster.recording import Recording
-from harness.cluster.runs.explanation import Explanation
-from harness.cluster.runs.symptom import with_symptom
-from harness.rehearsal.case import Case
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.skipped_handovers import SkippedHandovers
-from harness.rehearsal.stall_limit import select_stall_limit
 from harness.rehearsal.statistics import describe_failure, failure_key
-from harness.rehearsal.verdict import MAX_STALL_SECONDS as MAX_STALL_SECONDS  # noqa: PLC0414
-from harness.runner.explain import remedies
-from harness.tape import ScheduleSource
 from harness.util.phrases import count_noun
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "nothing"
@@ -186,8 +178,6 @@ class GateResult:
     strict: bool = False
     baseline_name: str = ""
     baseline_metrics: GateMetrics | None = None
-    long_stall_description: str = ""
-    """A description of the fault-free run whose write stall exceeds the limit, if any."""
     not_run_reason: str = ""
     """The reason why the file was neither interpreted nor run, or "" if it was."""
     refused: tuple[UnsupportedCommand, ...] = ()
@@ -202,8 +192,6 @@ class GateResult:
     """The execution method of a script or runbook (built-in interpreter or sandbox), or "" for a plan."""
     is_idle: bool = False
     """Whether the program changes nothing on a healthy cluster. Faults are injected at changes, so none was tested."""
-    long_stall_case: Case | None = None
-    """The test case of the run that ``long_stall_description`` describes."""
     step_changes: tuple[str, ...] = ()
     """The difference between the steps of the baseline and those of this procedure, with one line per step."""
     compared_runs: int = 0
@@ -214,8 +202,6 @@ class GateResult:
     """The steps of a plan during which a single failure costs quorum, for each cluster size that has such steps."""
     tested_variant_count: int = 0
     """The number of clusters that had at least one run. A small budget may not reach all ``variants``."""
-    long_stall_explanation: Explanation | None = None
-    """The explanation of the stall that ``long_stall_description`` describes."""
     unexecuted_export: str = ""
     """The reason why only the steps of an export were tested instead of its text, or ""."""
     tested_releases: tuple[str, ...] = ()
@@ -247,8 +233,6 @@ class GateResult:
     """The check of the interpreter against real bash, or None if the interpreter did not run a shell script."""
     has_changed_addresses: bool = False
     """Whether the member addresses differ from the baseline's. Both labs take them from the files, so a typo passes."""
-    long_stall: FailureMode | None = None
-    """The stall that ``long_stall_description`` describes, in the form of a failure."""
     pull_request: PullRequestResult | None = None
     inherited_failures: tuple[FailureMode, ...] = ()
     """The failures that the base of a pull request has too. They are not included in ``failures``."""
@@ -329,13 +313,7 @@ class GateResult:
 
     @property
     def verdict(self) -> str:
-        if (
-            self.errors
-            or self.failures
-            or self.regressions
-            or self.long_stall_description
-            or self.has_unaccepted_waiver
-        ):
+        if self.errors or self.failures or self.regressions or self.has_unaccepted_waiver:
             return FAILED
         return INCONCLUSIVE if self.inconclusive_reason else PASSED
 
@@ -400,7 +378,7 @@ class GateResult:
             f"{count_noun(failure.count, 'run')} ended {failure.verdict.value}: {failure.words}"
             for failure in self.failures
         ]
-        messages += [*([self.long_stall_description] if self.long_stall_description else []), *self.regressions]
+        messages += self.regressions
         if self.has_unaccepted_waiver:
             messages.append(self.waiver_description)
         rules = list(dict.fromkeys(finding.rule for finding in self.errors))
@@ -449,38 +427,8 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
     )
 
 
-def find_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> tuple[ClusterVariant, RunSummary] | None:
-    """Return the fault-free run with the longest write stall and its cluster, or None if it is within the limit."""
-    stalled = [(shape, summary) for _, shape, summary in runs if has_unaccepted_stall(summary)]
-    return max(stalled, key=lambda pair: _measure_limited_stall(pair[1]), default=None)
-
-
 def _measure_limited_stall(summary: RunSummary) -> float:
     return summary.stall_without_backoff if summary.case.max_stall is None else max(summary.stalls)
-
-
-def describe_long_stall(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> str:
-    """Describe the longest write stall of the fault-free runs, or return "" if it is within the limit."""
-    if (longest := find_long_stall(runs)) is None:
-        return ""
-    shape, seconds = longest[0], _measure_limited_stall(longest[1])
-    whole = max(longest[1].stalls)
-    backoff = f", and for {whole:.0f} s including ovn-northd's back-off" if round(whole) > round(seconds) else ""
-    delays = " with random delays" if longest[1].case.source != ScheduleSource() else ""
-    return (
-        f"L2: writes stop for {seconds:.0f} s in a fault-free run{delays} (limit: "
-        f"{select_stall_limit(longest[1].case.max_stall):g} s){backoff} on {shape.description}"
-    )
-
-
-def convert_stall_to_failure(run: tuple[str, ClusterVariant, RunSummary]) -> tuple[str, ClusterVariant, RunSummary]:
-    """Return a plan's ``run`` as a stuck run if it exceeds the limit on stalls. A script's run already is one."""
-    stage, variant, summary = run
-    if summary.stall_explanation is None or not has_unaccepted_stall(summary):
-        return run
-    explanation = replace(summary.stall_explanation, fix=summary.stall_explanation.fix or remedies.SHORTEN_STALL.text)
-    reason = with_symptom(f"L2: {explanation.problem}", "write stall")
-    return stage, variant, replace(summary, verdict=Verdict.STUCK, reasons=(reason,), explanation=explanation)
 
 
 def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> GateMetrics:

@@ -181,12 +181,11 @@ class Script:
             text, spec = self.home.retarget(data.decode(), spec, node)
             data = text.encode()
         with use_stubs(self.stubs):
-            run = run_script(
+            return run_script(
                 *(self.path, spec, case.hits, case.seed, stopped),
                 arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
-                pace=case.pace or READING_SECONDS,
+                pace=case.pace or READING_SECONDS, max_stall=case.max_stall,
             )  # fmt: skip
-        return replace(run, max_stall=case.max_stall)
 
     def run_checked(self, case: Case, stopped: Callable[[], bool]) -> tuple[Script, ScriptRun, BashCheck | None]:
         """Run the fault-free ``case``. If the interpreter ran a shell script, check its result against real bash.
@@ -319,7 +318,7 @@ def lint_by_running(
     for command in baseline.skipped_commands:
         fix = suggest_stubs(baseline.missing_programs) or "test this command on a disposable cluster"
         results.append(build_line_finding(NOT_TRIED, command.file or subject.file, command.line, command.what, fix))
-    if (failures := baseline.failures or (baseline.stall or ())[1:]) and not any(
+    if (failures := baseline.verdict[1]) and not any(
         finding.rule in ROOT_CAUSE_RULES and finding.level == ERROR for finding in results
     ):
         change = find_causing_change(subject, case.spec, baseline, script.make_rerun_callback(case)) or RecordedRequest(
@@ -340,7 +339,7 @@ def lint_by_running(
         only_stalls = book and not baseline.failures
         results.append(replace(run_finding, level=WARNING) if only_stalls else run_finding)
     if not baseline.failures and baseline.misled == inf:
-        results = results if baseline.stall else list(downgrade_predictions(results))
+        results = results if baseline.outage else list(downgrade_predictions(results))
         results += check_branches(script.path, subject.data, subject.arguments, [baseline], case.spec).findings
     if book is None:
         book = runbook_from_run(subject, baseline) or Runbook(subject.file, "run", 1, baseline.first.nodes[0], (), ())
@@ -358,7 +357,7 @@ def _run_for_lint(script: Script, case: Case, book: Runbook | None) -> tuple[Cas
     document is therefore run again without pauses.
     """
     run = script.run(case, never)
-    if book is None or is_program(book.name) or run.failures or run.stall:
+    if book is None or is_program(book.name) or run.failures or run.outage:
         return case, run
     if not any(finding.rule in PREDICTING_RULES for finding in lint(book, run.first)):
         return case, run

@@ -31,6 +31,8 @@ from harness.report.status import IncompleteChange, build_status_report
 from harness.report.text import status_lines
 from harness.report.wording import format_margins
 from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
+from harness.runner.final_write import await_service
+from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, Observer
 from harness.tape import Tape
@@ -92,6 +94,7 @@ class PracticeSession:
         self._monitored = MonitoredExecutor(cluster, self._margins.update, None, self._recorder)
         self._client = cluster.client()
         self._client.start()
+        self._stopped_history: History | None = None
         self._last_poll = cluster.now()
         self._earlier_fault_count = len(cluster.fired())
         self.infrastructure = Infrastructure(cluster)
@@ -122,7 +125,7 @@ class PracticeSession:
     def stop_writes(self) -> None:
         """Let the test client write some rows and then stop it, as a loss of quorum would."""
         self._cluster.sleep(WRITE_DURATION)
-        self._client.stop()
+        self._stopped_history = self._client.stop()
 
     def accept_data_loss(self, database: Database, until: float) -> None:
         """Exempt the rows written before ``until`` from the data loss check, because the operator discarded them."""
@@ -182,7 +185,7 @@ class PracticeSession:
         tolerance = f"server failures that nb/sb can tolerate: {format_margins(self._margins)}"
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {tolerance}"]}
 
-    def end(self, *, finished: bool = True) -> PracticeResult:
+    def end(self, limit: StallLimit = NO_STALL_LIMIT, *, finished: bool = True) -> PracticeResult:
         """Wait for the cluster to settle, stop the client, and evaluate the session.
 
         If ``finished`` is false, the cluster is not required to be in a clean final state.
@@ -200,15 +203,15 @@ class PracticeSession:
             with suppress(WaitTimeout):
                 self._cluster.wait(are_rollouts_done, ROLLOUT_TIMEOUT, "rollouts to finish")
             wait_until_settled(self._monitored)
-            history = self._client.stop()
+            history, later_history = self._stop_client(finished=finished)
             # Skip the final tidiness checks if the cluster is unhealthy. They would report the same problems again.
             is_final = finished and not health.all_problems(self._cluster.view())
             end = check_end_state(
-                self._cluster,
+                self._monitored,
                 NO_PLAN,
                 history,
-                self._monitored.monitor,
-                self._monitored.before,
+                limit,
+                later_history=later_history,
                 finished=is_final,
                 defers_ovs_restart=any(record.defer_ovs_restart for record in self._read_run_records()),
             )
@@ -226,7 +229,7 @@ class PracticeSession:
                 self._recorder.record_event(at, MarkKind.FAULT, str(fault) + ("" if changed else " (no effect)"))
             for at, description in self.infrastructure.log:
                 self._recorder.record_event(at, MarkKind.FAULT, f"infrastructure event: {description}")
-            reasons = (*end.lost, *end.violations, *end.problems)
+            reasons = (*end.lost, *end.all_violations, *end.problems)
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
             # A tolerance of None means that no server responded. In a lab, this can only mean that none was running, so
@@ -238,6 +241,16 @@ class PracticeSession:
             }
             lowest = {name: min(-1 if servers is None else servers for servers in line) for name, line in lines.items()}
             return PracticeResult(end, history, recording, lowest, self.observer.read_switch_restarts())
+
+    def _stop_client(self, *, finished: bool) -> tuple[History, History | None]:
+        """Return the client's history, and that of the final write if :meth:`stop_writes` had stopped the client."""
+        if finished and not health.all_problems(self._cluster.view()):
+            if self._stopped_history is not None:
+                self._client.start()
+            await_service(self._monitored, self._client, self._monitored.before)
+        if self._stopped_history is None:
+            return self._client.stop(), None
+        return self._stopped_history, self._client.stop()
 
     def _find_stopped_kubelets(self) -> list[str]:
         """Return a problem for each member without a kubelet. Raft is healthy, but nothing would restart its pod."""

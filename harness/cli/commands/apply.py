@@ -98,7 +98,13 @@ def _apply(
             request = with_comparison(request, executor)
             try:
                 current_plan = replan(
-                    request, plan, executor.view(), executor.files, in_lab=True, pace=parsed_options.pace
+                    request,
+                    plan,
+                    executor.view(),
+                    executor.files,
+                    in_lab=True,
+                    pace=parsed_options.pace,
+                    max_stall=parsed_options.conditions.accepted_stall,
                 )
             except PlanStale as stale:
                 if source.unnamed:

@@ -14,8 +14,10 @@ from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.collected import refusing_collected_state
 from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
+from harness.cli.inputs.stated_cluster import read_max_stall
 from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import FILE, combine_options, files_argument, output_options, source_options
+from harness.cli.options.stall import max_stall_option
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments, suggest
@@ -58,6 +60,7 @@ def check() -> None:
 _options = combine_options(
     files_argument,
     accept_option,
+    max_stall_option,
     source_options,
     output_options("text", "json"),
     click.option(
@@ -216,7 +219,7 @@ def _plan_or_stale_error(
     If a saved ``plan`` is given and no longer matches the cluster, return the :class:`PlanStale` error instead.
     """
     try:
-        return replan(request, plan, view, files, uid)
+        return replan(request, plan, view, files, uid, max_stall=read_max_stall(click.get_current_context()))
     except PlanStale as stale:
         return stale
 

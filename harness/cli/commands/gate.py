@@ -304,7 +304,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
     options = replace(options, froms=(*options.froms, *cluster_files), arguments=context.meta[programs.ARGUMENTS])
     if options.controller is not None:
-        options.reject_options("--controller", "max_stall", "stub")
+        options.reject_options("--controller", "stub")
     elif options.fault:
         raise BadInput("--fault has no effect without --controller", todo="to select fault types, use --faults")
     resolver = OptionResolver(options, load_gate_config(options))
@@ -498,11 +498,12 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     from harness.addons.controllers.single_run import Controller
     from harness.cli.controller_gate import run_controller_gate
 
-    controller = Controller(command, Path.cwd(), gate_options.manifests and gate_options.manifests.absolute())
+    manifests = gate_options.manifests and gate_options.manifests.absolute()
+    controller = Controller(command, Path.cwd(), manifests, gate_options.max_stall)
     budget, spec = gate_options.budget_seconds(), gate_options.program_lab
     option_values = [
         (name, getattr(gate_options, name))
-        for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs")
+        for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs", "max_stall")
     ]
     option_values += [("from", name) for name in gate_options.froms]
     options = [word for name, value in option_values if value for word in (f"--{name.replace('_', '-')}", str(value))]

@@ -156,7 +156,15 @@ class _Walkthrough:
         check_release(plan, view)
         has_started = self.locked is not None and self.locked.has_unfinished_run(self.request)
         known_checks = plan.checks
-        plan = add_start_checks(self.request, plan, view, files, pace=options.pace, has_started=has_started)
+        plan = add_start_checks(
+            self.request,
+            plan,
+            view,
+            files,
+            pace=options.pace,
+            max_stall=options.conditions.accepted_stall,
+            has_started=has_started,
+        )
         if plan.refusals:
             first = plan.refusals[0]
             raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)

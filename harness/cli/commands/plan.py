@@ -14,9 +14,10 @@ from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.collected import refusing_collected_state
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
-from harness.cli.inputs.stated_cluster import read_default_releases
+from harness.cli.inputs.stated_cluster import read_default_releases, read_max_stall
 from harness.cli.options.acceptance import accept_option
 from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
+from harness.cli.options.stall import max_stall_option
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
@@ -56,6 +57,7 @@ def plan() -> None:
 
 _options = combine_options(
     accept_option,
+    max_stall_option,
     source_options,
     output_options(*FORMATS),
     files_argument,
@@ -85,7 +87,10 @@ def _plan(
     snapshot = take_snapshot(source)
     with refusing_collected_state(snapshot, request):
         new_plan = _create_plan(request, snapshot, source)
-    new_plan = add_start_checks(request, new_plan, snapshot.view, (snapshot.files or {}).get)
+    files, max_stall = (snapshot.files or {}).get, read_max_stall(context)
+    # Users request the documented procedure to read or test its commands, so its problems are only warnings here.
+    is_advisory = new_plan.procedure == ProcedureName.DOCUMENTED
+    new_plan = add_start_checks(request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory)
     if commands or form in ("sh", "md"):
         check_restore_export(new_plan)
     if source.lab_description:

@@ -51,20 +51,19 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
+from harness.invariants.liveness import Terminates
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall, is_unacceptable_refusal
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.replay import ImpactEvent, replay_case
 from harness.rehearsal.search import fault_plans
-from harness.rehearsal.stall_limit import select_stall_limit
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
 from harness.report.rehearsal_parts.lab_origin import LabOrigin
@@ -519,11 +518,8 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             "--other-leader applies only to a single run",
             todo="add --at, --no-faults or --replay-schedule, or remove the option",
         )
-    if options.max_stall is not None and (options.hits or not options.is_one_run):
-        raise BadInput(
-            "--max-stall applies only to a single run without faults",
-            todo="add --no-faults or --replay-schedule, or use ovnswap gate",
-        )
+    if options.max_stall is not None and options.hits:
+        raise BadInput("--max-stall applies only to runs without faults", todo="remove --max-stall or --at")
     if options.dask and (backend != "sim" or options.is_one_run):
         raise BadInput("--dask applies only to multiple runs in the simulator", todo="remove the option")
     if options.schedules > 1 and backend != "sim":
@@ -611,24 +607,19 @@ def _run_once(
 def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> single_run.RunSummary:
     """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
     summary = replace(summary, skipped_command=skipped_command)
-    if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",):
+    has_stalled = any(violation.invariant == Terminates.id for violation in summary.violations)
+    if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
         return replace(summary, verdict=single_run.Verdict.DONE, reasons=(), explanation=None)
     return summary
 
 
 def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.RunSummary) -> None:
-    if summary.stall_explanation is not None and has_unaccepted_stall(summary):
-        limit = select_stall_limit(case.max_stall)
-        print_message(f"the run failed: writes stopped for more than {limit:g} s without a fault (L2)")
-        for line in summary.stall_explanation.lines():
-            print_message(line)
-        context.exit(ExitCode.FAILED)
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     if summary.is_inconclusive:
         print_message("next: remove that command to get a verdict on the rest, or test it on a disposable cluster")
         context.exit(ExitCode.INCONCLUSIVE)
-    if is_unacceptable_refusal(summary):
+    if summary.is_unacceptable_refusal:
         subject = "a Python procedure" if summary.case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)

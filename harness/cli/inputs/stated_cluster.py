@@ -70,8 +70,9 @@ def _list_stated_values(context: click.Context, stated: StatedCluster, recorded:
         statement = replace(statement, file=None, members=statement.members or spec.members, **_name(spec.versions))
     if recorded is not None:
         statement = replace(statement, **_name(recorded))
-    is_fault_free_run = bool(params.get("calm") or params.get("tape_text")) and not params.get("hits")
-    names = ("file", "members", *_RELEASE_OPTIONS, *(["max_stall"] if is_fault_free_run else []))
+    # In the commands that change a cluster, --max-stall also stops the run, so they read the stated limit themselves.
+    has_fault_free_run = "hits" in params and not params["hits"]
+    names = ("file", "members", *_RELEASE_OPTIONS, *(["max_stall"] if has_fault_free_run else []))
     return {name: value for name in names if (value := getattr(statement, name)) is not None}
 
 
@@ -101,3 +102,11 @@ def _report_gate_settings(stated: StatedCluster) -> None:
     if keys:
         names = ", ".join(keys).replace("_", "-")
         print_message(f"note: only the gate uses this procedure's {names}; pass the equivalent options here")
+
+
+def read_max_stall(context: click.Context) -> float | None:
+    """Return the value of ``--max-stall``, or else the stated limit, or None for the default one."""
+    if (option := context.params["max_stall"]) is not None:
+        return float(option)
+    stated = _find_stated_cluster(context)
+    return None if stated is None else stated.statement.max_stall

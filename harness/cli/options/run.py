@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
@@ -11,6 +11,7 @@ from click.core import ParameterSource
 
 from harness.cli._protected_files import check_journal
 from harness.cli.help_text import ADVANCED_SECTION
+from harness.cli.inputs.stated_cluster import read_max_stall
 from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
@@ -71,7 +72,7 @@ control_options = combine_options(
         type=click.FloatRange(1, 3600),
         metavar="SECONDS",
         help="Stop at the next safe point if a write to nb takes longer than this to be committed or to reach sb. "
-        "Exit code 4.",
+        "Exit code 4. Also replaces the limit of 18 s for the simulation before the run.",
     ),
     click.option("--step", "ask", is_flag=True, help="Ask for confirmation before each step that changes the cluster."),
     click.option(
@@ -136,6 +137,9 @@ class RunOptions:
             check_journal(params["journal"], (params["path"], params["report"]))
         stops = (bool({"quorum-loss", "no-majority"}.intersection(params["stop_on"])), "finding" in params["stop_on"])
         conditions = StopConditions(params["until"] or "", params["ask"], params["max_stall"] or 0.0, *stops)
+        # Only a new run is simulated first. A mistake in ovnswap.toml must not block a resume or an abort.
+        if context.find_root().invoked_subcommand in ("apply", "guide"):
+            conditions = replace(conditions, project_stall=read_max_stall(context))
         stamp = new_run_stamp()
         copied = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
         return cls(

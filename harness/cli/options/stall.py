@@ -1,4 +1,4 @@
-"""The option ``--max-stall`` of ``gate`` and ``rehearse``."""
+"""The option ``--max-stall`` of the commands that only simulate a procedure."""
 
 from __future__ import annotations
 
@@ -18,5 +18,6 @@ max_stall_option = click.option(
     type=click.FloatRange(1, 3600),
     callback=_reject_nan,
     metavar="SECONDS",
-    help="Fail a fault-free run in which writes stop for longer. Default: 18 s, without ovn-northd's back-off.",
+    help="Fail a simulation in which writes stop for longer without a fault. "
+    "Default: 18 s, without ovn-northd's back-off.",
 )

@@ -170,6 +170,9 @@ class ProcessClient:
             self._stopped = self._now()
         return self.history()
 
+    def write_now(self) -> None:
+        """Do nothing, because this client sends a real write every second."""
+
     def history(self) -> History:
         with self._lock:
             writes = [*self._nb.values(), *self._sb.values()]

@@ -34,7 +34,7 @@ from harness.cluster.recording import RecordedMessage
 from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, Inconclusive
-from harness.executor import Capability, Reply, Timing, strip_tool_output
+from harness.executor import NORTHD_BACKOFF_SECONDS, Capability, Reply, Timing, strip_tool_output
 from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.ovsdb import database_files, election_trigger, jsonrpc, requirements, run_directories
@@ -242,7 +242,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         # The random part of the election timeout is up to one real second, regardless of the timer (ovsdb/raft.c).
         # Machine load that delays this process's timers (max_lag) also delays the servers' votes and responses.
         election = self.spec.election_timer_ms / 1000 + 1.0 / self._clock.scale + 2 * self._clock.max_lag
-        return Timing(election=election + 3.0, restart=20.0, poll=POLL_INTERVAL)
+        backoff = NORTHD_BACKOFF_SECONDS / self.spec.time_scale  # A real ovn-northd waits in real seconds.
+        return Timing(election=election + 3.0, restart=20.0, poll=POLL_INTERVAL, northd_backoff=backoff)
 
     @property
     def capabilities(self) -> frozenset[Capability]:

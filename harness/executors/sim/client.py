@@ -141,6 +141,9 @@ class SimulatedClient:
         """
         self._retries_writes = True
 
+    def write_now(self) -> None:
+        self._skips_when_idle = False
+
     def stop(self) -> History:
         if self._running:
             self._running = False

@@ -1,4 +1,4 @@
-"""Run a plan without faults on a simulated copy of its cluster, and report whether it fails or loses quorum."""
+"""Run a plan without faults on a simulated copy of its cluster, and report whether clients would suffer."""
 
 from __future__ import annotations
 
@@ -10,12 +10,15 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_ord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
-from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, build_matching_spec
+from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, MAX_SIMULATED_MIB, build_matching_spec
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.runner import Pace, Progress
 from harness.runner.end_check import check_end_state, wait_until_settled
+from harness.runner.final_write import await_service
+from harness.runner.judge import StallLimit
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
 
@@ -31,18 +34,20 @@ class CannotSimulate(Exception):
 
 @dataclass(frozen=True, slots=True)
 class SimulationResult:
-    """The problems of a simulated run. Each attribute is "" if that problem did not occur.
+    """The problems of a simulated run. A text is "" if that problem did not occur.
 
     Attributes:
         failure: Where and why the run failed, as in "at step 6 (...): ...".
         quorum_loss: The databases that lost quorum first, and the step at which they did.
+        outage: The worst write outage that the operator has not accepted, or None.
     """
 
     failure: str
     quorum_loss: str
+    outage: WriteOutage | None = None
 
 
-def simulate_plan(plan: Plan, view: ClusterView, pace: Pace) -> SimulationResult:
+def simulate_plan(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None = None) -> SimulationResult:
     """Run ``plan`` as ``ovnswap apply`` would, on a simulated copy of the cluster in ``view``.
 
     Raise :class:`CannotSimulate` if the simulator cannot reproduce the cluster's size, releases or state.
@@ -59,13 +64,15 @@ def simulate_plan(plan: Plan, view: ClusterView, pace: Pace) -> SimulationResult
         actual, simulated = _describe_state(view), _describe_state(lab.view())
         if differences := [name for name, value in actual.items() if simulated[name] != value]:
             raise CannotSimulate(f"the simulator cannot reproduce this cluster's {' and '.join(differences)}")
-        return _SimulatedRun(plan, lab, view).run(pace)
+        return _SimulatedRun(plan, lab, view).run(pace, StallLimit(max_stall))
 
 
 def _build_spec(plan: Plan, view: ClusterView) -> ClusterSpec:
     """Return a lab with the members of ``view`` and every other node that the plan names."""
     if (spec := build_matching_spec(plan, view)) is None:
         raise CannotSimulate(f"the simulator supports 1 to {MAX_SIMULATED_MEMBERS} members")
+    if spec.sizes is not None and max(spec.sizes) > MAX_SIMULATED_MIB:
+        raise CannotSimulate(f"the simulator supports database files of up to {MAX_SIMULATED_MIB} MiB")
     named = {getattr(step, "node", "") for step in plan.steps}.difference(spec.node_names())
     others = tuple((node.name, node.address) for node in view.nodes if node.name in named)
     return replace(
@@ -105,20 +112,22 @@ class _SimulatedRun:
         self._position = "before step 1"
         self._quorum_loss = ""
 
-    def run(self, pace: Pace) -> SimulationResult:
+    def run(self, pace: Pace, limit: StallLimit) -> SimulationResult:
         client = self._lab.client()
         client.start(sparing=True)
         try:
             failure = self._run_steps(pace)
+            if not failure:
+                await_service(self._session, client, self._session.before)
         finally:
             history = client.stop()
-        if not failure:
-            session = self._session
-            end = check_end_state(self._lab, self._plan, history, session.monitor, session.before, finished=True)
-            problems = (*end.lost, *end.violations, *end.problems)
-            failure = f"in its final check: {problems[0]}" if problems else ""
         self._note_quorum_loss()
-        return SimulationResult(failure, self._quorum_loss)
+        if failure:
+            return SimulationResult(failure, self._quorum_loss)
+        end = check_end_state(self._session, self._plan, history, limit, finished=True)
+        problems = (*end.lost, *end.violations, *end.problems)
+        failure = f"in its final check: {problems[0]}" if problems else ""
+        return SimulationResult(failure, self._quorum_loss, next(iter(end.outages), None))
 
     def _run_steps(self, pace: Pace) -> str:
         """Run the steps and wait for their delayed effects. Return the reason why a step failed, or ""."""

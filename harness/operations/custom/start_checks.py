@@ -1,17 +1,18 @@
-"""Decide whether a user's plan may start, based on the forecast and a fault-free simulation of its own steps.
+"""Decide whether a plan may start, based on the forecast and a fault-free simulation of its own steps.
 
-A user's plan comes from a Python procedure, or is a saved plan whose steps differ from those that ovnswap would plan
-now. These checks are not part of ``build_plan``, because a rehearsal must be able to run an unsafe plan.
+These checks are not part of ``build_plan``, because a rehearsal must be able to run an unsafe plan.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 
 from harness.cluster import ClusterView
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import ProcedureName
+from harness.invariants.write_outage import WriteOutage
 from harness.operations.custom.plan_simulation import CannotSimulate, simulate_plan
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import add_preflight_checks
@@ -31,22 +32,26 @@ def add_start_checks(
     inspect_files: FileInspector,
     *,
     pace: Pace = Pace(),  # noqa: B008
+    max_stall: float | None = None,
     has_started: bool = False,
 ) -> Plan:
-    """Return ``plan`` with the checks of its own steps. Return it unchanged if it is not a user's plan.
+    """Return ``plan`` with the checks of its own steps.
 
     Args:
         pace: The pause between the steps of the run.
+        max_stall: The longest write stall that the operator accepts, in seconds, or None for the default limit.
         has_started: Whether the plan continues or rolls back an earlier run. It is then not simulated, and problems are
             only warnings, because an incomplete change must not be left in place.
     """
     if not is_python_procedure(plan.procedure):
-        if request.saved is None or plan.digest == build_plan(replace(request, saved=None), view, inspect_files).digest:
-            return plan
+        unsaved = replace(request, saved=None)
+        is_edited = request.saved is not None and plan.digest != build_plan(unsaved, view, inspect_files).digest
         if plan.verb not in MEMBERSHIP_VERBS:
             warning = _warn_not_simulated(f"the simulation cannot reproduce the damage that {plan.verb} starts from")
-            return replace(plan, checks=(*plan.checks, warning))
+            return replace(plan, checks=(*plan.checks, warning)) if is_edited else plan
         if plan.procedure == ProcedureName.GUARDED:
+            if not is_edited:
+                return plan if has_started else _add_stall_check(plan, view, pace, max_stall)
             plan = _recheck_saved_steps(plan, build_reference_plan(request, view, inspect_files), view)
     if plan.refusals:
         return plan
@@ -60,9 +65,27 @@ def add_start_checks(
     if not all(_is_decided_by_simulation(request, check) for check in checks if check.verdict == REFUSED):
         return replace(plan, checks=tuple(checks))
     allowed = replace(plan, checks=tuple(map(_downgrade_to_warning, checks)))
-    simulation = _check_simulation(request, allowed, view, pace)
+    simulation = _check_simulation(request, allowed, view, pace, max_stall)
     was_simulated = (simulation.id, simulation.verdict) != (SIMULATION, WARN)
     return replace(plan, checks=(*(allowed.checks if was_simulated else checks), simulation))
+
+
+def _add_stall_check(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None) -> Plan:
+    """Refuse the planner's own steps if they would stall writes for too long, for example with a large database.
+
+    The planner has already checked everything else against the real cluster, which is more exact than its copy.
+    """
+    with suppress(CannotSimulate):
+        outage = None if plan.refusals else simulate_plan(plan, view, pace, max_stall).outage
+        if outage is not None and outage.lost_quorum_at is None:
+            return replace(plan, checks=(*plan.checks, _refuse_stall(outage)))
+    return plan
+
+
+def _refuse_stall(outage: WriteOutage) -> Check:
+    seen = f"in the simulation, {outage.violation.text}"
+    todo = "if your applications tolerate a longer stall, pass --max-stall SECONDS, or set max-stall in ovnswap.toml"
+    return Check(SIMULATION, REFUSED, seen, "new pods get no network while writes stall (L2)", todo)
 
 
 def _recheck_saved_steps(plan: Plan, reference: Plan, view: ClusterView) -> Plan:
@@ -107,20 +130,25 @@ def _check_forecast(request: PlanRequest, plan: Plan, view: ClusterView) -> Iter
         yield Check(QUORUM_FORECAST, OK, "nb and sb are forecast to keep quorum at every step")
 
 
-def _check_simulation(request: PlanRequest, plan: Plan, view: ClusterView, pace: Pace) -> Check:
+def _check_simulation(
+    request: PlanRequest, plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None
+) -> Check:
     try:
-        result = simulate_plan(plan, view, pace)
+        result = simulate_plan(plan, view, pace, max_stall)
     except CannotSimulate as error:
         return _warn_not_simulated(str(error))
     if result.failure:
         why = result.quorum_loss or "no fault was injected, so a real run would probably fail too"
         return Check(SIMULATION, REFUSED, f"the simulation failed {result.failure}", why, _suggest_fix(request))
-    if not result.quorum_loss:
-        return Check(SIMULATION, OK, "a simulation without faults completed and kept quorum")
     seen = f"in the simulation, {result.quorum_loss}"
-    if request.accept_stall:
-        return Check(STALL, WARN, seen, _OUTAGE)
-    return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
+    if result.outage is None:
+        if result.quorum_loss:
+            return Check(STALL, WARN, seen, _OUTAGE)
+        return Check(SIMULATION, OK, "a simulation without faults completed and kept quorum")
+    if result.outage.lost_quorum_at is not None:
+        return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
+    refusal = _refuse_stall(result.outage)
+    return replace(refusal, todo=f"{_suggest_fix(request)}; {refusal.todo}")
 
 
 def _warn_not_simulated(reason: str) -> Check:
@@ -129,9 +157,10 @@ def _warn_not_simulated(reason: str) -> Check:
 
 def _suggest_fix(request: PlanRequest, *, is_temporary: bool = False) -> str:
     """Return advice for an unsafe plan. ``is_temporary`` means that ``--accept-stall`` would allow the problem."""
-    is_saved = request.function is None
+    is_saved = request.function is None and (request.saved is not None or request.given is not None)
     subject = "PLAN.json" if is_saved else request.quoted_arguments
-    advice = f"fix the steps; to see the event log: ovnswap rehearse {subject} --no-faults"
+    fix = "use the guarded procedure" if request.procedure == ProcedureName.DOCUMENTED else "fix the steps"
+    advice = f"{fix}; to see the event log: ovnswap rehearse {subject} --no-faults"
     if not is_temporary:
         return advice
     return f"{advice}; to accept the outage, {'create the plan again with' if is_saved else 'add'} --accept-stall"

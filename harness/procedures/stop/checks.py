@@ -20,6 +20,7 @@ from harness.cluster import (
     MemberStatus,
     Node,
     Workload,
+    client_lists,
     health,
     nb_leader,
     placement,
@@ -34,7 +35,7 @@ from harness.cluster.symptoms import SymptomKind
 from harness.cluster.unqueried import find_unqueried_leader
 from harness.errors import BadInput
 from harness.procedures import diagnosis
-from harness.procedures.diagnosis import client_lists, plan_checks
+from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
 from harness.procedures.diagnosis.conditions.symptoms import file_check_failed

@@ -19,6 +19,7 @@ from harness.invariants import Violation
 from harness.invariants.base import find_invariant_id
 from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps.command import CommandFailed
@@ -26,7 +27,7 @@ from harness.runner.explain import remedies
 from harness.runner.explain.causes import REPORTING_DELAY, Cause, CauseFinder, Event
 from harness.runner.explain.known_issues import find_known_issues
 from harness.runner.explain.remedies import Remedy
-from harness.runner.explain.stalls import find_longest_stall
+from harness.runner.explain.stalls import select_stall
 from harness.runner.explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
 from harness.util.tagged_text import find_tag, has_tag
@@ -77,13 +78,14 @@ class FailureExplainer:
         """Explain the first quorum loss, even if it is exempt. The run must have had one."""
         return self._explain_quorum_loss(next(sample for sample in self._samples if sample.margin < 0))
 
-    def explain_stall(self, history: History) -> Explanation:
-        """Explain the longest write stall in ``history``."""
-        stall = find_longest_stall(history)
+    def explain_stall(self, history: History, outage: WriteOutage | None = None) -> Explanation:
+        """Explain ``outage``, or else the longest write stall in ``history``."""
+        stall = select_stall(history, outage)
         cause = self._causes.explain_stall(stall)
         started = [step for at, step in self._trace.steps if at <= stall.start + WRITE_INTERVAL]
         during = f", after the start of step {started[-1].number} ({started[-1].step.title})" if started else ""
-        return self._assemble(f"{stall}{during}", cause, stall.end)
+        explanation = self._assemble(f"{stall}{during}", cause, stall.end)
+        return replace(explanation, fix=explanation.fix or remedies.SHORTEN_STALL.text)
 
     def list_faults(self) -> list[Event]:
         """Return the faults that were injected during the run."""

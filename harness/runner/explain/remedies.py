@@ -91,7 +91,7 @@ UPDATE_LIST_BEFORE_KICK = Remedy(
 )
 SHORTEN_STALL = Remedy(
     "transfer leadership away from a member before it stops, and restart one pod at a time. If your applications "
-    "tolerate this stall, raise the gate's limit with max-stall in ovnswap.toml"
+    "tolerate this stall, raise the limit with max-stall in ovnswap.toml"
 )
 CHECK_KICK = Remedy("look up the departing member's ID in each database, and kick that ID until it is gone")
 RESTART_OR_KICK = Remedy(
@@ -152,6 +152,7 @@ BY_PROPERTY = {
     "P10": Remedy("raise NothingToDo if the change is complete, or use only steps that a rerun skips"),
     "P14": Remedy("keep a copy of the surviving database until every member serves its rows"),
     "P15": Remedy("remove the member from both databases before you delete its node", "Remove"),
+    "L4": Remedy("restart each workload that the procedure stops, with the members in its OVN_DB_IPS"),
 }
 """The fix for a violation, by property ID."""
 

@@ -9,6 +9,7 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_history import History
 from harness.cluster.names import CONTROLLER
 from harness.cluster.runs.explanation import format_clock
+from harness.invariants.write_outage import WriteOutage
 
 
 class Stall(NamedTuple):
@@ -34,6 +35,19 @@ def find_longest_stall(history: History) -> Stall:
         if end - start >= sb_seconds or overlap > sb_seconds / 2:
             return Stall(Database.NB, start, end, sb_seconds)
     return Stall(Database.SB, sb_start, sb_end, sb_seconds)
+
+
+def select_stall(history: History, outage: WriteOutage | None) -> Stall:
+    """Return the stall that explains ``outage``, or the longest one if that is None."""
+    longest = find_longest_stall(history.without_backoff())
+    if outage is None:
+        return longest
+    end = outage.start + outage.seconds
+    # The longest stall may be another one, which a fault caused or the operator accepted.
+    is_same_stall = longest.start < end and outage.start < longest.end
+    if is_same_stall and longest.end - longest.start > outage.limit:
+        return longest
+    return Stall(outage.database, outage.start, end, 0.0)
 
 
 def find_unlisted_leader(view: ClusterView) -> str | None:

@@ -37,7 +37,7 @@ def test_example_passes_if_new_member_wins_election(way: str) -> None:
 
 def test_example_stalls_sb_without_transfers() -> None:
     careless = EXAMPLE.read_text().replace("move_nb_leader || true", "true")
-    run = next(run for run in run_seeds(careless, INTERPRETED) if run.stall)
+    run = next(run for run in run_seeds(careless, INTERPRETED) if run.outage)
     history = run.judged.history
     assert (run.code, run.has_lost_quorum) == (0, False)
     assert history.longest_stall(Database.NB) < 18 < history.without_backoff().longest_stall(Database.SB)

@@ -25,6 +25,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, AwaitVoter, SetAside
 from harness.report.plan_script import required_functions, step_calls, variable_assignments
 from harness.runner.end_check import check_end_state, wait_until_settled
+from harness.runner.judge import NO_STALL_LIMIT
 from harness.runner.runner import run
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
@@ -330,5 +331,5 @@ def test_end_state_check_waits_for_joining_servers():
         assert session.attempt(plan).error is None
         assert len(health.members(lab.view(), NB)) == 1
         wait_until_settled(session)
-        end = check_end_state(lab, plan, None, session.monitor, session.before, finished=True)
+        end = check_end_state(session, plan, None, NO_STALL_LIMIT, finished=True)
         assert (end.violations, len(end.members["nb"]), len(end.members["sb"])) == ((), 3, 3)

@@ -268,7 +268,7 @@ def test_final_write_does_not_wait_for_regular_writer(reply: Reply, rows: tuple[
     with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         probe, started = WriteProbe(lab, "kube-1", lambda *_: reply, lambda: None), lab.now()
         messages: list[str] = []
-        await_write(lab, probe, since=started, on_wait=messages.append)
+        await_write(lab, probe, on_wait=messages.append)
         assert [probe.history().acknowledged(database) for database in DATABASES] == [rows, rows]
         assert (lab.now() == started) == (not messages) == reply.ok
 

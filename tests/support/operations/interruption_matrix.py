@@ -20,8 +20,8 @@ from harness.cluster import CENTRAL, DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, NothingToDo
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.rehearsal.faults.initial import inject_initial_faults
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from tests.support.cli import error_message, error_of
 from tests.support.operations.interruptions import InterruptedCommand, Point
 from tests.support.operations.operators import Killed, Operators

@@ -2,7 +2,8 @@
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import Write
-from harness.operations import apply, execution
+from harness.operations import apply
+from harness.runner import final_write
 from harness.runner.write_probe import WriteProbe
 
 
@@ -25,13 +26,13 @@ class SynchronousProbe(WriteProbe):
 
 def use_synchronous_probe(operators, monkeypatch):
     """Make ``apply`` send its probe's transactions to the simulated servers of ``operators``."""
-    await_write = execution.await_write
+    await_write = final_write.await_write
 
-    def write_while_waiting(executor, client, since, **options):
+    def write_while_waiting(executor, client, **options):
         client.is_writing = True
-        await_write(executor, client, since, **options)
+        await_write(executor, client, **options)
         client.is_writing = False
 
     operators.emulates_probe = False
     monkeypatch.setattr(apply, "WriteProbe", SynchronousProbe)
-    monkeypatch.setattr(execution, "await_write", write_while_waiting)
+    monkeypatch.setattr(final_write, "await_write", write_while_waiting)

@@ -31,11 +31,11 @@ from harness.addons.runbooks.execution.script_run import schedule_fault
 from harness.cli.commands import guide
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
 from harness.cluster.spec import ClusterSpec
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import PlannedFault, Position
 from harness.rehearsal.lab_setup import transfer_initial_leadership
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.operations.operators import Operators

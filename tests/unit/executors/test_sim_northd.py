@@ -5,8 +5,6 @@ from __future__ import annotations
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
-from harness.addons.gate.result import find_long_stall
 from harness.cluster import Database, nb_leader
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
@@ -19,7 +17,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Verdict
-from harness.runner import Runner
+from harness.runner import Runner, judge
 from harness.scenario import leader
 from harness.tape import Tape
 
@@ -83,11 +81,9 @@ def test_early_transfer_prevents_stall_in_sb(verb, seed, can_move_lock, monkeypa
 @pytest.mark.slow
 def test_rehearsal_reports_backoff_but_gate_does_not_count_it(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_northd_connections.NorthdConnections, "update", lambda _self, now, _preferred: now % 100 < 60)
-    variant = ClusterVariant(3, NEW, True, V1_16_2)
     summary = single_run.run(Case(PlanRequest("guarded", "add", SPARE), SPEC))
     assert summary.verdict is Verdict.DONE
     assert summary.stalls[1] >= 39
     assert summary.stall_without_backoff <= 3
-    assert find_long_stall([("baseline", variant, summary)]) is None
-    monkeypatch.setattr(single_run, "MAX_STALL_SECONDS", summary.stall_without_backoff / 2)
-    assert find_long_stall([("baseline", variant, single_run.run(summary.case))]) is not None
+    monkeypatch.setattr(judge, "MAX_STALL_SECONDS", summary.stall_without_backoff / 2)
+    assert [violation.invariant for violation in single_run.run(summary.case).violations] == ["L2"]

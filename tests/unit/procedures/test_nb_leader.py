@@ -18,6 +18,7 @@ from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import LabExecutor, Reply
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
@@ -26,7 +27,7 @@ from harness.procedures.steps import AwaitInOrder, RollNextPod, SetMinReadySecon
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.verdict import MAX_STALL_SECONDS, Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.scenario import leader, swap, wait_until_healthy

@@ -11,19 +11,16 @@ import pytest
 from ci.pinned import V1_16_2
 from examples.procedures import from_steps
 from harness import Plan, executors, scenario
-from harness.addons.gate.cluster_matrix import cluster_variants
-from harness.addons.gate.result import describe_long_stall
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
 from harness.cluster.spec import ClusterSpec
-from harness.invariants.liveness import Terminates
+from harness.invariants.liveness import MAX_STALL_SECONDS, Terminates
 from harness.procedures import steps
 from harness.procedures.planning import lookup
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.report.details import load_details
 from harness.runner.explain import remedies
 from harness.runner.explain.stalls import find_longest_stall
@@ -124,20 +121,18 @@ def test_longest_stall_is_attributed_to_nb_only_if_nb_stalled_too(nb_times, sb_t
 def test_gate_and_its_replay_explain_long_stall() -> None:
     options = "--members", "2", "--runs", "4", "--jobs", "1", "--replays", "0"
     gate = ovnswap("gate", _name(add_and_update_clients_late), *options)
-    _, _, section = gate.stdout.partition(": write stall (L2)\n")
+    section = gate.stdout
     assert "which OVN_DB_IPS of kube-ovn-controller did not list" in section
     assert "update the clients first" in section
     replay = ovnswap(*re.search(r"replay: ovnswap (.*)", section)[1].split())
-    assert section.splitlines()[0].strip() in replay.stderr
+    assert replay.exit_code == 1
+    assert "update the clients first" in replay.stdout + replay.stderr
 
 
-def test_long_stall_description_mentions_random_delays_and_matches_property() -> None:
-    summary, variant = _run(add_and_update_clients_late), cluster_variants("add", (2,))[0]
-    delayed = replace(summary, case=replace(summary.case, seed=4))
-    assert summary.verdict is single_run.Verdict.DONE
-    assert "random delays" not in describe_long_stall([("calm", variant, summary)])
-    assert "random delays" in describe_long_stall([("schedules", variant, delayed)])
-    assert describe_long_stall([("calm", variant, summary)]).startswith(Terminates.id)
+def test_long_stall_fails_run_with_limit_that_property_states() -> None:
+    summary = _run(add_and_update_clients_late)
+    assert summary.verdict is single_run.Verdict.STUCK
+    assert [violation.invariant for violation in summary.violations] == [Terminates.id]
     assert f"more than {MAX_STALL_SECONDS:.0f} s" in Terminates.statement
 
 

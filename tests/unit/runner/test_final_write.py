@@ -73,5 +73,5 @@ def test_scenario_passes_if_writes_resume_soon_after_end():
         lab.kube.clock.call_later(40.0, lab.machines.heal)
 
     outcome = observe_until(block_briefly)
-    scenario.assert_end(outcome)
+    scenario.assert_end(outcome, max_stall=50)
     assert outcome.stall() > 30

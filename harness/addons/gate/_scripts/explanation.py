@@ -10,8 +10,8 @@ from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.pod_stops import StopReason
 from harness.cluster.runs.quorum import QuorumSample
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import Kick
-from harness.rehearsal.verdict import MAX_STALL_SECONDS
 from harness.runner.explain import remedies
 from harness.runner.explain.causes import Event
 from harness.runner.explain.failure import describe_quorum_loss, select_events
@@ -32,7 +32,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
         events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)
     if _has_deleted_database_after_kick(run):
         remedy = remedies.UPDATE_LIST_BEFORE_KICK  # Any later violation only follows from the deleted database.
-    if run.stall is not None:
+    if run.outage is not None:
         problem, remedy = run.verdict[1][0], remedy or remedies.SHORTEN_STALL
         if election := _find_unlisted_nb_leader(run):
             events, remedy = (*events, election), remedies.MOVE_NB_LEADER

@@ -162,15 +162,7 @@ def _accept_differences(result: GateResult) -> GateResult:
 
 
 def _accept_failures(result: GateResult) -> GateResult:
-    return replace(
-        result,
-        approved_failures=(*result.failures, *filter(None, [result.long_stall])),
-        failures=(),
-        long_stall=None,
-        long_stall_case=None,
-        long_stall_description="",
-        long_stall_explanation=None,
-    )
+    return replace(result, approved_failures=result.failures, failures=())
 
 
 def _hash(data: object) -> str:

@@ -11,7 +11,6 @@ from harness.addons.gate.baselines.inheritance import (
     find_new_problem,
     has_finished,
     has_lost_writes,
-    is_failure,
 )
 from harness.addons.gate.baselines.read_files import find_shared_change, has_same_code
 from harness.addons.gate.settings import GateSettings
@@ -88,7 +87,7 @@ class BaseRuns:
 
     def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
         is_normal_run = not run.case.hits and run.case.seed is None
-        if is_normal_run and not any(map(is_failure, self._results.get(run.case, ()))):
+        if is_normal_run and not any(base.has_failed for base in self._results.get(run.case, ())):
             return False  # A failure that needed bad luck in the base is worse if it now occurs with the usual timing.
         for seed in OTHER_SEEDS:
             case = replace(run.case, seed=seed)

@@ -14,7 +14,6 @@ from harness.cluster.event_tags import Outage
 from harness.cluster.runs.symptom import Symptom
 from harness.invariants import CATALOGUE
 from harness.invariants.base import Violation
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import normalize_reason
 from harness.util.tagged_text import find_tag, has_tag
@@ -25,10 +24,6 @@ _LOST_WRITE_PROPERTIES = frozenset(invariant.id for invariant in CATALOGUE if in
 """The properties that report a lost committed entry or row, or a second cluster, whose writes cannot be merged."""
 _SUCCESSFUL_ENDS = ("done", "0")
 """The outcome of a plan that finished, and the exit code of a script that did."""
-
-
-def is_failure(run: RunSummary) -> bool:
-    return run.has_failed or has_unaccepted_stall(run)
 
 
 def has_lost_writes(run: RunSummary) -> bool:
@@ -43,7 +38,7 @@ def has_finished(run: RunSummary) -> bool:
 def explain_new_failure(run: RunSummary, base: RunSummary) -> str:
     """Return how the failed ``run`` is worse than the base's run of the same case, or "" if it is inherited."""
     is_refused_too = run.verdict is base.verdict is Verdict.REFUSED
-    if not (is_failure(base) or is_refused_too):
+    if not (base.has_failed or is_refused_too):
         return "the base passes this case"
     difference = next(_list_differences(run, base), "")
     return difference and f"the base also fails this case, but {difference}"

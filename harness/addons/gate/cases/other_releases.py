@@ -8,7 +8,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import Versions
-from harness.rehearsal.fault_free_rules import has_unaccepted_stall
 from harness.rehearsal.single_run import RunSummary, Verdict
 
 
@@ -27,4 +26,4 @@ class OtherReleaseRun:
         """The reason why the run would fail the gate, or "" if it passed."""
         if self.summary.has_failed or self.summary.verdict is Verdict.REFUSED:
             return self.summary.reasons[0]
-        return f"writes stop for {max(self.summary.stalls):.0f} s" if has_unaccepted_stall(self.summary) else ""
+        return ""

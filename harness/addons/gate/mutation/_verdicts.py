@@ -42,8 +42,6 @@ class GateVerdict:
             return cls(Counter(), runs)
         reasons = Counter((LINT, finding.rule) for finding in result.errors)
         reasons.update({(RUN, f"{failure.verdict.value}: {failure.words}"): 1 for failure in result.failures})
-        if result.long_stall_description:
-            reasons[RUN, "stall: writes stop for too long without a fault"] = 1
         reasons.update((RUN, f"regression: {regression}") for regression in result.regressions)
         return cls(reasons, runs)
 

@@ -51,7 +51,7 @@ def format_lead(result: GateResult) -> Iterator[str]:
 
 
 def _format_cause(result: GateResult) -> Iterator[str]:
-    if failure := next(iter(result.failures), result.long_stall):
+    if failure := next(iter(result.failures), None):
         yield from _format_failure(result, failure)
         # A step that the base had, such as a wait, often explains a failure that shows only a symptom.
         for finding in result.errors:

@@ -38,8 +38,6 @@ def describe_outcome(result: GateResult) -> str:
     if failed := sum(failure.count for failure in result.failures):
         condition = " without a fault" if count_fault_free_failures(result) == failed else ""
         parts.append(f"{failed} of {runs} failed{condition}")
-    if result.long_stall_description:
-        parts.append("writes stop for too long")
     if result.errors:
         parts.append(count_noun(len(result.errors), "lint error"))
     if result.regressions:

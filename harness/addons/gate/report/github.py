@@ -23,7 +23,6 @@ from harness.addons.gate.report.text import (
     format_approval,
     format_exemptions,
     format_failure_headline,
-    format_long_stall,
     format_metrics_line,
     format_not_run,
     format_other_releases,
@@ -74,15 +73,9 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             yield _annotation(
                 "error", result, failure.line or result.subject.line, failure.verdict.value, message, failure.file
             )
-        if (result.regressions or result.long_stall_description) and not result.failures:
-            title = f"worse than {result.baseline_name}" if result.regressions else "write stall"
-            yield _annotation(
-                "error",
-                result,
-                result.subject.line,
-                title,
-                "\n".join(result.regressions or [result.long_stall_description, *format_long_stall(result)]),
-            )
+        if result.regressions and not result.failures:
+            title = f"worse than {result.baseline_name}"
+            yield _annotation("error", result, result.subject.line, title, "\n".join(result.regressions))
         for label, (worst, *_) in list_accepted_failures(result):
             message = (
                 f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
@@ -188,8 +181,6 @@ def _format_details(result: GateResult) -> Iterator[str]:
         yield from (f"  - {_escape_cell(line)}" for line in format_exemptions(result))
     if result.baseline_name:
         yield from _code_block(format_step_changes(result))
-    if stall_lines := format_long_stall(result):
-        yield from _code_block(stall_lines)
     if accepted := list(format_accepted_failures(result)):
         yield from _code_block(accepted)
     if result.findings:

@@ -11,7 +11,6 @@ from harness.addons.gate.report.text import (
     format_accepted_failures,
     format_failure_headline,
     format_location,
-    format_long_stall,
     format_real_replay,
     format_step_changes,
     verdict_line,
@@ -56,9 +55,6 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
         )
         if not stage.total_runs:
             ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")
-    if result.long_stall_description:
-        text = "\n".join(format_long_stall(result))
-        cases.append(_build_case(result, "write stall", result.long_stall_description, text, 0.0))
     if result.has_unaccepted_waiver:
         cases.append(_build_case(result, "waiver", result.waiver_description, "", 0.0))
     for gap in result.gaps:

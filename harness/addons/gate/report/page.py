@@ -14,7 +14,6 @@ from harness.addons.gate.report.text import (
     format_exemptions,
     format_frequency,
     format_location,
-    format_long_stall,
     format_metrics_line,
     format_other_releases,
     format_replay_command,
@@ -57,7 +56,6 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             )
         if result.incomplete_reason:
             notes.append(f"{label}The gate stopped early: {result.incomplete_reason}")
-        notes += [f"{label}{line.strip()}" for line in format_long_stall(result)]
         notes += [f"{label}{clean(limit)}" for limit in (*result.regressions, *list_verdict_limits(result))]
         notes += [f"{label}{line}" for line in (*format_other_releases(result), *format_exemptions(result))]
         notes += [f"{label}{line.strip()}" for line in format_approval(result)]

@@ -105,7 +105,6 @@ def _evidence_lines(result: GateResult) -> Iterator[str]:
     """Yield the worst failed run and the first lint errors of a result that did not pass."""
     for failure in result.failures[:1]:
         yield from _failure_lines(result, failure, details=False)
-    yield from _long_stall_lines(result)
     errors = result.errors
     unreached = [finding for finding in result.findings if finding.rule == NOT_REACHED and finding not in errors]
     findings = [*errors, *unreached]
@@ -177,9 +176,6 @@ def _describe_main_cause(result: GateResult) -> str:
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
             return f"{format_location(result, failure.line, failure.file)}: {_describe_with_script_error(failure)}"
         return _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
-    if result.long_stall_description:
-        step = result.long_stall_explanation.causing_step if result.long_stall_explanation is not None else None
-        return f"{step}: {result.long_stall_description}" if step is not None else result.long_stall_description
     if result.errors:
         return f"{locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
     return result.reasons[0]
@@ -221,8 +217,6 @@ def _next_command_lines(result: GateResult) -> Iterator[str]:
     has_lint_error = any(not isinstance(finding, ComparisonFinding) for finding in result.errors)
     if result.failures:
         yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
-    elif result.long_stall_case is not None:
-        yield f"next: {format_replay_command(result, result.long_stall_case)}"
     elif has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint rejects saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
         stubs = [word for stub in result.subject.stubs for word in ("--stub", str(stub))]
@@ -242,7 +236,6 @@ def _format_subject(result: GateResult) -> Iterator[str]:
             f"{count_noun(len(result.failures) - MAX_SHOWN_FAILURES, 'more failure mode')} not shown. "
             "Use -o json to list all of them"
         )
-    yield from _long_stall_lines(result)
     yield from format_accepted_failures(result)
     yield from (_finding_line(result, finding, details=True) for finding in result.findings)
     yield from _unsupported_lines(result)
@@ -310,22 +303,6 @@ def _advise_on_unsupported(result: GateResult) -> Iterator[str]:
         yield f"next: {advise_without_stub(result.refused)}"
 
 
-def _long_stall_lines(result: GateResult) -> Iterator[str]:
-    if result.long_stall_case is not None:
-        yield f"{format_location(result, 0)}: write stall (L2)"
-        yield from (f"  {line}" for line in format_long_stall(result))
-
-
-def format_long_stall(result: GateResult) -> list[str]:
-    """Return the explanation and the replay command of a write stall above the limit, or no lines if there is none."""
-    if result.long_stall_case is None:
-        return []
-    explanation = result.long_stall_explanation.lines() if result.long_stall_explanation is not None else []
-    if result.long_stall is not None and result.long_stall.base_difference:
-        explanation.append(f"not inherited: {clean(result.long_stall.base_difference)}")
-    return [*explanation, f"replay: {format_replay_command(result, result.long_stall_case)}"]
-
-
 def format_step_changes(result: GateResult) -> list[str]:
     """Return the difference between the steps of the baseline and those of the procedure, with a heading."""
     if not result.step_changes:
@@ -358,7 +335,7 @@ def format_approval(result: GateResult) -> list[str]:
 
 def _list_approvable(result: GateResult) -> Iterator[str]:
     """Yield one line for each problem that the offered digest accepts. The list is never shortened."""
-    for failure in (*result.failures, *filter(None, [result.long_stall])):
+    for failure in result.failures:
         problem = format_violation(_describe_with_script_error(failure))
         faults = ", ".join(hit.trouble for hit in failure.shortest_run.case.hits)
         facts = [count_noun(failure.count, "run"), f"such as with {faults}" if faults else "even without a fault"]
@@ -476,7 +453,6 @@ def summarize_verdict(result: GateResult) -> str:
     if result.selection.shard.count > 1:
         parts.append(f"this verdict covers only shard {result.selection.shard}")
     rules = list(dict.fromkeys(finding.rule for finding in result.errors))
-    parts += [result.long_stall_description] if result.long_stall_description else []
     parts += [*result.regressions, *([f"lint reported {', '.join(rules)}"] if rules else [])]
     parts += [result.waiver_description] if result.has_unaccepted_waiver else []
     if result.verdict == FAILED and not failed:  # Start with the reason for the failure.

@@ -28,7 +28,7 @@ def build_recording(script_run: ScriptRun, summary: RunSummary, cause: RecordedR
         *(TimelineEvent(step.started, MarkKind.RUN, step.title) for step in steps),
         *(TimelineEvent(at, MarkKind.RAFT, message) for at, message in script_run.container_actions),
         *_quorum_marks(script_run, counts_as_failure=summary.has_failed),
-        *([TimelineEvent(script_run.stall[0], MarkKind.BAD, script_run.stall[1])] if script_run.stall else []),
+        *([TimelineEvent(outage.start, MarkKind.BAD, outage.violation.text)] if (outage := script_run.outage) else []),
     ]
     ending = "it did not finish" if script_run.code is None else f"exit code {script_run.code}"
     return replace(

@@ -62,6 +62,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import Grade, NoLostWrite, Violation
 from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.run_context import REACTION_SECONDS
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.steps import Step
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import OperatorFault, bridge_peer, get_fault
@@ -69,7 +70,6 @@ from harness.rehearsal.lab_setup import apply_initial_faults, transfer_initial_l
 from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.search.tolerance_log import Period
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.stall_limit import select_limited_history, select_stall_limit
 from harness.rehearsal.verdict import (
     RunFindings,
     Verdict,
@@ -78,7 +78,8 @@ from harness.rehearsal.verdict import (
 )
 from harness.runner.explain.known_issues import KnownIssues, find_known_issues
 from harness.runner.explain.remedies import KICK_FROM_BOTH
-from harness.runner.explain.stalls import find_longest_stall
+from harness.runner.explain.stalls import select_stall
+from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
@@ -180,8 +181,6 @@ class ScriptRun:
     """The programs that the script called, but that the lab could not run."""
     has_stopped_machine: bool = False
     """Whether one of the script's commands rebooted or powered off a node."""
-    max_stall: float | None = None
-    """The longest write stall that the user accepts, in seconds, or None for the default limit."""
     evidence: ScriptEvidence | None = field(default=None, repr=False, compare=False)
     """The events from which a failure is attributed. It is large, so a healthy run with a fault does not keep it."""
     output_before_damage: str | None = None
@@ -213,7 +212,7 @@ class ScriptRun:
     @property
     def known_issue(self) -> str:
         """The description of the documented bug or limit that matches the run's failure, or ""."""
-        if not self.has_harmed_cluster and self.stall is None:
+        if not self.has_harmed_cluster and self.outage is None:
             return ""
         blame = self.blame
         return self.known_issues.describe(blame.loss if blame is not None else None)
@@ -320,15 +319,10 @@ class ScriptRun:
         return any(not has_tag(failure, ProblemKind.SCRIPT_FAILED) for failure in self.failures)
 
     @property
-    def stall(self) -> tuple[float, str] | None:
-        """The start time and description of an excessive write stall in a fault-free run that otherwise passed."""
-        if self.has_injected_fault or self.leaderless_databases or self.failures:
-            return None
-        history, limit = select_limited_history(self.judged.history, self.max_stall), select_stall_limit(self.max_stall)
-        stalls = [(b - a, a, db) for db in DATABASES for a, b in history.stalls(db, limit)]
-        stalls = [(seconds, at, db) for seconds, at, db in stalls if at < self.misled]
-        seconds, at, database = max(stalls, default=(0.0, 0.0, None))
-        return (at, tag(f"{database}: writes stop for {seconds:.0f} s", Outage.STALL)) if database else None
+    def outage(self) -> WriteOutage | None:
+        """The excessive write stall of a run that otherwise passed, if there is one."""
+        outages = self.judged.end.outages
+        return outages[0] if outages and not self.failures else None
 
     @property
     def event_log(self) -> tuple[tuple[float, str], ...]:
@@ -343,7 +337,8 @@ class ScriptRun:
                 if lost != (before.tolerated_failures in NO_QUORUM_MARGINS):
                     text = f"{database}: {'quorum lost' if lost else 'quorum regained'}"
                     events.append((margin.at, tag(text, Outage.NO_QUORUM) if lost else text))
-        events += [self.stall] if self.stall else []
+        if self.outage is not None:
+            events.append((self.outage.start, tag(self.outage.violation.text, Outage.STALL)))
         return tuple(sorted(events))
 
     @property
@@ -362,9 +357,9 @@ class ScriptRun:
         """The attribution of the first failure or of the stall, or None if the script did no harm."""
         if self._cause is not None:  # The description of a recovery mistake includes its fix.
             return Blame(self._cause.description, self.changes[self._cause.change - 1])
-        if self.evidence is not None and self.stall is not None:
-            stall = find_longest_stall(select_limited_history(self.judged.history, self.max_stall))
-            return attribute_stall(self.evidence, self.stall[1], stall)
+        if self.evidence is not None and self.outage is not None:
+            stall = select_stall(self.judged.history, self.outage)
+            return attribute_stall(self.evidence, str(self.outage.violation), stall)
         return self._attribute_harm()
 
     def _attribute_harm(self) -> Blame | None:
@@ -400,10 +395,9 @@ class ScriptRun:
     @property
     def verdict(self) -> tuple[Verdict, tuple[str, ...]]:
         """The verdict and its reasons, which are empty if the run passed. Unlike :attr:`failures`, a stall counts."""
-        if self.stall is None:
+        if self.outage is None:
             return give_verdict(self._findings)[0], self.failures
-        text = with_symptom(f"{self.stall[1]} (limit: {select_stall_limit(self.max_stall):g} s)", "write stall")
-        return give_verdict(RunFindings(leftovers=(text,)))
+        return give_verdict(RunFindings(leftovers=(str(self.outage.violation),)))
 
     def describe_skipped_command(self, name: str = "") -> str:
         """Return the location and text of the first of :attr:`skipped_commands` of the script ``name``, or ""."""
@@ -482,6 +476,7 @@ def run_script(
     node: str = "",
     pace: float = READING_SECONDS,
     inconsistent: str = "",
+    max_stall: float | None = None,
 ) -> ScriptRun:
     """Run the script ``path`` with ``arguments`` until it exits or the callback ``stopped`` returns true.
 
@@ -501,6 +496,7 @@ def run_script(
             not affect the cluster.
         pace: The time that a runbook's operator takes to read each output, in simulated seconds.
         inconsistent: A node whose servers report inconsistent data in their storage status.
+        max_stall: The longest write stall that the user accepts, in seconds, or None for the default limit.
     """
     for hit in planned_faults:
         if get_fault(hit.trouble).hands not in (None, OperatorFault.FAILED_CALL):
@@ -565,6 +561,7 @@ def run_script(
                     output,
                     player.containers.unknown,
                     helm_assumptions=player.containers.helm_release.assumptions,
+                    max_stall=max_stall,
                 )
                 result = _add_failed_command(result, player, interpreted) if code and not why else result
                 return (
@@ -606,6 +603,7 @@ def run_script(
                 lab.read_output(),
                 lab.server.unsupported_requests,
                 helm_assumptions=lab.server.helm_assumptions,
+                max_stall=max_stall,
             )
         )
         return replace(result, way="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
@@ -756,6 +754,7 @@ class _RunSupervisor:
         noted: Mapping[str, Mapping[CallSite, float]],
         *,
         helm_assumptions: tuple[Assumption, ...],
+        max_stall: float | None,
     ) -> ScriptRun:
         """End the remaining faults and evaluate the run.
 
@@ -773,7 +772,6 @@ class _RunSupervisor:
             resume_stopped_change(change_log, practice.observer)
         if self._recovery.sb_discarded_at is not None:
             practice.accept_data_loss(Database.SB, self._recovery.sb_discarded_at)
-        practice_result = practice.end(finished=not hits or code == 0)
         changes = tuple(
             program.to_display_location(program.locate_request(request))
             for request in change_log.requests
@@ -824,6 +822,8 @@ class _RunSupervisor:
             (name, line) for line, file in frames if (name := program.find_file_name(file or "")) is not None
         )
         leaderless = tuple(str(database) for database in DATABASES if rebuilds or first.leader(database) is None)
+        limit = NO_STALL_LIMIT if hits or leaderless else StallLimit(max_stall, until=misled)
+        practice_result = practice.end(limit, finished=not hits or code == 0)
         members = {pod.node for pod in first.pods_of(CENTRAL) if pod.node}
         return ScriptRun(
             *(code, output, changes, practice_result, bool(hits), code is None and self._stopped(), first, leaderless),

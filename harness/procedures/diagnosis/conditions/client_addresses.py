@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from harness.cluster import DATABASES, ClusterView, Database, Fact, Workload, health
-from harness.cluster.addresses import host_of, is_ip, split_list
-from harness.cluster.ovs_restart.deferred_lists import read_lists
+from harness.cluster import DATABASES, ClusterView, Database, Fact, Workload, client_lists, health
+from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
-from harness.procedures.diagnosis import client_lists
 from harness.procedures.diagnosis._step_commands import format_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.steps import SetEnv
@@ -27,25 +25,10 @@ def detect_unserved_client(view: ClusterView, files: Files) -> Iterator[Check]:
     if not view.knows(Fact.CLIENTS):
         return
     leaders = {db: host_of(pair[1].address) for db in DATABASES if (pair := view.leader(db)) is not None}
-    sb_members = frozenset(health.member_hosts(view, Database.SB))
     for workload in view.workloads:
-        writes = client_lists.is_write_client(workload)
-        is_scaled_down = writes and workload.replicas == 0
-        if is_scaled_down or not (writes or sb_members):
-            continue
-        for listed in _read_node_lists(view, workload):
-            if not client_lists.is_served(workload, listed, leaders={*leaders.values()}, sb_members=sb_members):
-                yield _build_finding(view, workload, listed, leaders)
-                break
-
-
-def _read_node_lists(view: ClusterView, workload: Workload) -> list[frozenset[str]]:
-    """Return the lists of ``workload`` that consist of node addresses.
-
-    An empty list selects the Services of nb and sb, and a host name may resolve to any member.
-    """
-    lists = (listed for listed in read_lists(view, workload) if listed and all(map(is_ip, listed)))
-    return [listed for listed in lists if not client_lists.may_be_service(view, listed)]
+        is_scaled_down = client_lists.is_write_client(workload) and workload.replicas == 0
+        if not is_scaled_down and (listed := client_lists.find_unserved_list(view, workload)):
+            yield _build_finding(view, workload, listed, leaders)
 
 
 def _build_finding(

@@ -80,7 +80,7 @@ def test_approval_does_not_cover_failed_run_or_lint_error_or_stall_or_waiver(dif
     for failed in (
         replace(differing, failures=(FailureMode(Verdict.UNSAFE, "P2", 1, ("calm",), 1, variant, run),)),
         replace(differing, findings=(*differing.findings, LintFinding(*FINDING))),
-        replace(differing, long_stall_description="L2"),
+        replace(differing, failures=(FailureMode(Verdict.STUCK, "L2", 1, ("calm",), 1, variant, run),)),
         replace(differing, waived_steps=(9,)),
     ):
         result = approve(failed, digest)

@@ -34,7 +34,7 @@ from harness.addons.gate.report.text import (
     format_replay_command,
     gate_data,
 )
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, describe_long_stall, group_failures
+from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.subject import built_in_subjects, subjects_from_file
 from harness.cluster import DATABASES, Versions
@@ -212,22 +212,18 @@ def test_regression_against_baseline_fails_gate(passed: GateResult, caught: Gate
     assert comparison.compare_with_baseline(replace(passed, metrics=fewer), passed).verdict == FAILED
 
 
-def test_long_stall_or_empty_result_does_not_pass(passed: GateResult, caught: GateResult) -> None:
-    late = replace(passed, long_stall_description="L2: writes stop")
-    assert late.verdict == FAILED
-    assert next(iter(format_annotations([late]))) == "::error title=ovnswap gate%3A write stall::L2: writes stop"
+def test_empty_result_does_not_pass(passed: GateResult) -> None:
     assert replace(passed, stages=()).verdict == INCONCLUSIVE
-    assert describe_long_stall([]) == ""
     assert group_failures([]) == []
 
 
 def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.rehearsal.single_run.MAX_STALL_SECONDS", 0.0)
+    monkeypatch.setattr("harness.runner.judge.MAX_STALL_SECONDS", 0.5)
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
-    assert (result.verdict, result.failures) == (FAILED, ())
-    assert not result.long_stall_case.hits
-    assert f"next: {format_replay_command(result, result.long_stall_case)}" in format_gate_report([result])
+    run = result.failures[0].shortest_run
+    assert (result.verdict, run.violations[0].invariant, run.case.hits) == (FAILED, "L2", ())
+    assert f"next: {format_replay_command(result, run.case)}" in format_gate_report([result])
 
 
 # -- outputs ----------------------------------------------------------------------------------------------------------

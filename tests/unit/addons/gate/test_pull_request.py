@@ -24,7 +24,6 @@ from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
 from harness.cluster.event_tags import Outage
-from harness.cluster.runs.explanation import Explanation
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -74,7 +73,7 @@ def lose_quorum(case):
 def stall(case, seconds=100.0):
     if case.hits:
         return succeed(case)
-    return replace(succeed(case), stalls=(0.0, seconds), stall_explanation=Explanation("sb stalls"))
+    return violate("L2", case=case, verdict=Verdict.STUCK, without=0.0, stalls=(0.0, seconds))
 
 
 def gate(simulate=succeed, simulate_base=succeed, *, seconds_per_run=1, budget=1000):

@@ -1,0 +1,35 @@
+"""A write outage that fails a run, and the violation that reports it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from harness.cluster import Database
+from harness.cluster.runs.explanation import format_clock
+from harness.cluster.runs.symptom import with_symptom
+from harness.invariants.base import Violation
+from harness.invariants.liveness import Terminates
+from harness.invariants.procedure import WorstMargin
+
+
+class WriteOutage(NamedTuple):
+    """A period without a fault in which ``database`` acknowledged no writes, and which the caller has not accepted.
+
+    It exceeded ``limit`` seconds, or the database lost quorum at the time ``lost_quorum_at``.
+    """
+
+    database: Database
+    start: float
+    seconds: float
+    limit: float
+    lost_quorum_at: float | None
+
+    @property
+    def violation(self) -> Violation:
+        if self.lost_quorum_at is not None:
+            text = f"{self.database} lost quorum at {format_clock(self.lost_quorum_at)}"
+            text += f", and acknowledged no writes for {self.seconds:.0f} s"
+            return Violation(WorstMargin.id, with_symptom(text, "quorum lost"), self.database)
+        text = f"{self.database} acknowledged no writes for {self.seconds:.0f} s without a fault"
+        text += f" (limit: {self.limit:g} s)"
+        return Violation(Terminates.id, with_symptom(text, "write stall"), self.database)

@@ -1,0 +1,116 @@
+"""Decide whether a run left a cluster on which clients can work.
+
+Scenarios, rehearsals, the gate, the simulation before ``check`` and ``apply``, and ``apply`` itself all call
+:func:`judge_run`. Call :func:`harness.runner.final_write.await_service` first, while the client still writes.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from harness.cluster import DATABASES, Database
+from harness.cluster.client_history import WRITE_INTERVAL, History
+from harness.executor import LabExecutor
+from harness.invariants import EndState, Grade, Violation
+from harness.invariants.liveness import MAX_STALL_SECONDS
+from harness.invariants.procedure import WorstMargin
+from harness.invariants.write_outage import WriteOutage
+from harness.runner.session import Observer
+
+
+@dataclass(frozen=True, slots=True)
+class StallLimit:
+    """The write stalls that a run may cause.
+
+    Attributes:
+        seconds: The stall that the applications tolerate, or None for the default limit. A stated limit covers the
+            whole stall. The default excludes ovn-northd's back-off, which no procedure controls, and the steps for
+            which the caller has accepted an outage.
+        until: The time from which something other than the procedure may stall writes.
+    """
+
+    seconds: float | None = None
+    until: float = math.inf
+
+
+NO_STALL_LIMIT = StallLimit(until=-math.inf)
+"""The limit for a run in which a fault may be active from the start, such as any run on a real cluster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """Everything that is wrong with a run. The run passes if :attr:`violations` is empty.
+
+    Attributes:
+        unsafe: The violations of safety properties, such as a lost row or a quorum loss that the procedure caused.
+        incomplete: The problems that a finished run must not leave, such as a missing write or a stopped workload.
+        invalid: The reasons why the run did not test what was intended.
+        outages: The write outages, with a quorum loss or else the longest stall first.
+    """
+
+    unsafe: tuple[Violation, ...]
+    incomplete: tuple[Violation, ...]
+    invalid: tuple[Violation, ...]
+    outages: tuple[WriteOutage, ...]
+
+    @property
+    def violations(self) -> tuple[Violation, ...]:
+        """All violations, including the worst outage."""
+        return (*self.unsafe, *self.incomplete, *self.invalid, *(outage.violation for outage in self.outages[:1]))
+
+
+def judge_run(observer: Observer, end: EndState, history: History | None, limit: StallLimit) -> Judgement:
+    """Check the run that ``observer`` has watched, the state ``end`` that it left, and the client's ``history``."""
+
+    def find_violations(grade: Grade) -> tuple[Violation, ...]:
+        return (*observer.monitor.violations_with_grade(grade), *observer.monitor.at_end(end, (grade,)))
+
+    outages = _find_outages(observer, history, limit) if history is not None else ()
+    return Judgement(
+        unsafe=find_violations(Grade.SAFETY),
+        incomplete=find_violations(Grade.ORDER),
+        invalid=find_violations(Grade.RUN),
+        outages=tuple(sorted(outages, key=lambda outage: (outage.lost_quorum_at is None, -round(outage.seconds)))),
+    )
+
+
+def _find_outages(observer: Observer, history: History, limit: StallLimit) -> Iterator[WriteOutage]:
+    context = observer.monitor.context
+    # Clients could not work before a recovery either, and it must stop the servers.
+    is_recovery = bool(context.last_copies or context.divided)
+    if is_recovery or limit.until <= history.started or not history.is_measured:
+        return
+    is_default = limit.seconds is None
+    history = history.without_backoff() if is_default else history
+    for database in DATABASES:
+        allowed = limit.seconds or _compute_default_limit(observer.lab, database)
+        losses = _list_unaccepted_losses(observer, database, limit.until)
+        for start, end in history.stalls(database, 0.0):
+            seconds = min(end, limit.until) - start
+            lost_at = next((at for at in losses if start <= at < end), None)
+            is_too_long = seconds > allowed and not (is_default and context.was_waived(start + WRITE_INTERVAL))
+            if is_too_long or lost_at is not None:
+                yield WriteOutage(database, start, seconds, allowed, lost_at)
+
+
+def _list_unaccepted_losses(observer: Observer, database: Database, until: float) -> list[float]:
+    """Return the times at which ``database`` lost quorum without a fault, if the property P2 could not decide that."""
+    context = observer.monitor.context
+    if context.are_faults_known:
+        return []
+    samples = observer.monitor.get_property(WorstMargin).samples
+    losses = (sample.at for sample in samples if sample.database is database and sample.margin < 0)
+    return [at for at in losses if at < until and not context.was_waived(at)]
+
+
+def _compute_default_limit(lab: LabExecutor, database: Database) -> float:
+    """Return the default limit in seconds on the lab's clock.
+
+    Only the simulator can separate ovn-northd's back-off from the rest of a stall, so the other labs allow for it.
+    """
+    if lab.name == "sim":
+        return MAX_STALL_SECONDS
+    seconds = max(MAX_STALL_SECONDS, lab.timing.election)
+    return seconds + lab.timing.northd_backoff if database is Database.SB else seconds
