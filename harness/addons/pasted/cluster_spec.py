@@ -150,7 +150,7 @@ def spec_from_files(
         # Two members at one address mean that the server lost its file and rejoined with a new ID.
         for node in (candidate for candidate in view.nodes if candidate.ready):
             if recreated := [db for db in DATABASES if health.member_hosts(view, db).count(node.address) > 1]:
-                initial_faults += [("wipe" if len(recreated) == len(DATABASES) else f"{recreated[0]}-damaged", node)]
+                initial_faults += [("wipe" if len(recreated) == len(DATABASES) else f"{recreated[0]}-deleted", node)]
     collected_at = max(filter(None, (collection_time(text.content) for text in texts)), default=None)
     try:
         members = _member_addresses(databases, view, tuple(node.address for _, node in initial_faults))

@@ -38,6 +38,10 @@ _RECOVERY_FAULTS = (
         NamedFault(kind.value, f"the {db} file is corrupted and the servers are killed", ((0.0, kind), (0.0, _F.CRASH)))
         for db, kind in zip(DATABASES, (_F.NB_DAMAGED, _F.SB_DAMAGED), strict=True)
     ),
+    *(
+        NamedFault(f"{db}-deleted", f"the {db} file and its Raft header are removed, and the servers are killed")
+        for db in DATABASES
+    ),
     NamedFault("kicked", "the servers are kicked from nb and sb, and the pod keeps restarting"),
     NamedFault("new-address", "the node restarts with a different IP address"),
     NamedFault("node-deleted", "the node is powered off and its Node object is deleted", ((0.0, _F.NODE_DOWN),)),
@@ -136,6 +140,11 @@ def _kick(lab: LabExecutor, node: str) -> None:
         lab.wait(partial(is_kicked, database), 2 * SETTLE_SECONDS, f"{node} to be kicked from {database}")
 
 
+def _remove_database(lab: LabExecutor, node: str, *, database: Database) -> None:
+    lab.set_aside(node, (database.file, database.header))
+    lab.inject(Fault(FaultKind.CRASH, (node,)))
+
+
 def _readdress(lab: LabExecutor, node: str) -> None:
     readdress = find_optional_method(lab, InitialFaults.readdress)
     if readdress is None:
@@ -180,6 +189,7 @@ def _choose_leader(lab: LabExecutor, node: str) -> None:
 _CUSTOM_INJECTORS: dict[str, Callable[..., None]] = {
     LEADS: _choose_leader,
     OLD_FILES: _leave_old_files,
+    **{f"{database}-deleted": partial(_remove_database, database=database) for database in DATABASES},
     "kicked": _kick,
     "node-deleted": lambda lab, node: lab.delete_node(node),
     "new-address": _readdress,

@@ -320,7 +320,6 @@ HEADER_ONLY = replace(MISSING, header=SAVED_HEADER)
         (LIVE, MISSING, JOINED),
         (NO_HEADER, HEADER_ONLY, JOINED),
         (HEADER, HEADER_ONLY, [Rejoin("nb", ("3", "4"))]),
-        (NO_HEADER, GARBAGE, ARCHIVED + JOINED),
         (HEADER, GARBAGE, ARCHIVED + JOINED),
         (HEADER, replace(GARBAGE, header=SAVED_HEADER), [*ARCHIVED, Rejoin("nb", ("3", "4"))]),
         (LIVE, GARBAGE, ARCHIVED + JOINED),

@@ -113,6 +113,7 @@ def run_image(start: Start) -> list[str]:
 
 CASES = {
     "unreadable file stays": (Start("v1.14.24", GARBAGE), ""),
+    "unreadable file stays in v1.13": (Start("v1.13.15", GARBAGE), ""),
     "unreadable file stays on first address": (Start("v1.12.35", GARBAGE, "5,3,4", ""), ""),
     "unreadable file is replaced": (Start("v1.14.25", GARBAGE), "archive_file join_cluster serve"),
     "standalone file is rejected": (Start("v1.11.3", STANDALONE, "5,3,4", ""), ""),

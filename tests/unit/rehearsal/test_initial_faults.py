@@ -45,8 +45,15 @@ def test_temporary_initial_fault_is_still_active_when_lab_opens(fault):
         assert bool(pending) == (INITIAL_FAULTS[fault].duration > 0)
 
 
-def test_damaged_file_leaves_stale_member_only_in_that_database():
+def test_damaged_file_keeps_pod_from_starting():
     with closing(open_lab_with_fault("nb-damaged")) as lab:
+        view = lab.view()
+        assert not view.central_pod(SECOND).ready
+        assert health.member_hosts(view, Database.NB).count(ADDRESS) == 1
+
+
+def test_deleted_file_leaves_stale_member_only_in_that_database():
+    with closing(open_lab_with_fault("nb-deleted")) as lab:
         view = lab.view()
         assert health.member_hosts(view, Database.NB).count(ADDRESS) == 2
         assert health.member_hosts(view, Database.SB).count(ADDRESS) == 1

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
@@ -20,6 +18,5 @@ FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
     ("verb", "node", "damaged"), [("repair", FIRST, (FIRST,)), ("recover", "", (SECOND, THIRD))], ids=["one", "two"]
 )
 def test_procedure_completes_while_damaged_pods_keep_restarting(verb: str, node: str, damaged: tuple[str, ...]) -> None:
-    versions = replace(V1_13_OVS_3_1, kube_ovn="v1.14.20")
-    spec = ClusterSpec(versions=versions, begin=tuple(("nb-damaged", name) for name in damaged))
+    spec = ClusterSpec(versions=V1_13_OVS_3_1, begin=tuple(("nb-damaged", name) for name in damaged))
     assert single_run.run(Case(PlanRequest("guarded", verb, node), spec)).verdict is Verdict.DONE
