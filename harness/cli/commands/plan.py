@@ -93,13 +93,11 @@ def _plan(
     new_plan = add_start_checks(request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory)
     if commands or form in ("sh", "md"):
         check_restore_export(new_plan)
-    if source.lab_description:
-        new_plan = replace(new_plan, lab=source.spec().versions)
-    else:
+    new_plan = replace(new_plan, lab=_select_recorded_releases(context, snapshot.view))
+    if not source.lab_description:
         # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
         uid = (source.is_cluster and source.options.allow_cluster) or ""
         new_plan = replace(new_plan, bound=ClusterFingerprint.from_view(snapshot.view, uid))
-        new_plan = replace(new_plan, lab=_select_recorded_releases(context, snapshot.view))
     if source.is_cluster:
         from harness.operations.apply import check_release
 

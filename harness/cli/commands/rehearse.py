@@ -297,7 +297,7 @@ def _rehearse(
             context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
         )
     assert change is not None, "the request comes from the command line or from the runbook"
-    spec = select_leaders(context, spec, lab.leaders)
+    spec = _with_installed_ovs(select_leaders(context, spec, lab.leaders), source.backend)
     planned_faults = _resolve_role_aliases(planned, spec)
     case = Case(
         change,
@@ -370,6 +370,16 @@ def _load_backend(backend: str, *, keeps_cluster: bool) -> None:
     if backend != "kind":  # Importing kind needs optional packages, which the kind rehearsal checks first.
         with block_signals():
             executors.import_backend(backend)
+
+
+def _with_installed_ovs(spec: ClusterSpec, backend: str) -> ClusterSpec:
+    """Return ``spec`` with the OVS release that real servers run here, so that no report names another one."""
+    if backend != "ovsdb":
+        return spec
+    from harness.executors.ovsdb.requirements import ovs_release
+
+    executors.require("ovsdb")
+    return replace(spec, versions=replace(spec.versions, ovs=ovs_release() or spec.versions.ovs))
 
 
 def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin) -> ExitCode:

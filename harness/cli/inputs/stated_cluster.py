@@ -33,13 +33,15 @@ def apply_lab_defaults(context: click.Context, backend: str, recorded: Versions 
     """
     if (stated := _find_stated_cluster(context)) is None:
         if recorded is not None:
-            _set_options(context, _select_unset(context, _name(recorded), backend))
+            context.params.update(_select_unset(context, _name(recorded), backend))
         return None
     values = _select_unset(context, _list_stated_values(context, stated, recorded), backend)
     print_message(stated.describe_use(values) + ("; the releases are those recorded in the input" if recorded else ""))
     _report_gate_settings(stated)
     file = values.pop("file", "")
-    _set_options(context, values)
+    for name, value in values.items():
+        context.params[name] = value
+        context.set_parameter_source(name, ParameterSource.DEFAULT_MAP)
     return str(file)
 
 
@@ -85,12 +87,6 @@ def _select_unset(context: click.Context, values: dict[str, Any], backend: str) 
     if is_other_release or backend != "sim":
         overridden.add("ovs")
     return {name: value for name, value in values.items() if name not in overridden}
-
-
-def _set_options(context: click.Context, values: dict[str, Any]) -> None:
-    for name, value in values.items():
-        context.params[name] = value
-        context.set_parameter_source(name, ParameterSource.DEFAULT_MAP)
 
 
 def _name(versions: Versions) -> dict[str, Any]:
