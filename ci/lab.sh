@@ -84,9 +84,8 @@ NODE_IMAGE=${LAB_NODE_IMAGE:-${KUBERNETES:+kind.local/node:$KUBERNETES}} # If th
 [ -n "$IPV6" ] && [ -n "$KUBERNETES" ] && CONTROL_PLANES=1 || CONTROL_PLANES=3
 CONTROL_PLANES=${LAB_CONTROL_PLANES:-$CONTROL_PLANES}
 # `make regenerate` copies this value from harness.cluster.spec.TODAY, so that commands such as `down` do not need Python.
-DEFAULT_CHART_RELEASE=v1.16.2
-[ "$INSTALL" = kube-ovn ] && RELEASE=$DEFAULT_CHART_RELEASE || RELEASE=v1.13.15 # The chart requires Kubernetes 1.29 or later.
-RELEASE=${LAB_RELEASE:-$RELEASE}
+DEFAULT_RELEASE=v1.16.2
+RELEASE=${LAB_RELEASE:-$DEFAULT_RELEASE}
 IMAGE=ovnswap.local/ovn-central:$RELEASE
 CONFIG=$DIR/kubeconfig
 [ "$INSTALL" = kube-ovn ] && STARTUP_TIMEOUT=900 || STARTUP_TIMEOUT=240 # The chart needs extra time to pull its images.

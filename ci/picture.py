@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 PICTURE = Path(__file__).parents[1] / "docs" / "run.svg"
-COMMAND = "apply replace kube-ovn-control-plane2 --with kube-ovn-control-plane4"
+COMMAND = "apply replace kube-ovn-control-plane2 --with kube-ovn-control-plane4 --backend sim"
 LEGEND = {
     "role leader": "leader",
     "role follower": "follower",

@@ -16,10 +16,9 @@ _ALL_VERSIONS = "Kubernetes {kubernetes}, Kube-OVN {kube_ovn}, OVS {ovs}"
 STATEMENTS = (
     ("README.md", f"tested: 3 members on {_ALL_VERSIONS}"),
     ("README.zh.md", f"tested: 3 members on {_ALL_VERSIONS}"),
-    ("ci/lab.sh", "DEFAULT_CHART_RELEASE={kube_ovn}"),
+    ("ci/lab.sh", "DEFAULT_RELEASE={kube_ovn}"),
     ("docs/explanation/design.md", "the source of Kubernetes 1.20 to {newest_kubernetes}"),
     ("docs/explanation/design.md", "from v1.10.0 up to {newest_kube_ovn}"),
-    ("docs/how-to/lint.md", "must succeed on both v1.13.15 and {kube_ovn}"),
     ("docs/how-to/rehearse.md", "tested: Kube-OVN {kube_ovn}; Kubernetes {kubernetes}"),
     ("docs/reference/gate.md", "the newest examined release, Kube-OVN {kube_ovn}, or to Kubernetes {kubernetes}"),
     ("docs/reference/pytest.md", "Sets the release. The default is {kube_ovn}"),

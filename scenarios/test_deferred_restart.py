@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from harness import ClusterSpec, ClusterView, Plan, Tape, run
 from harness.cluster import Database, health
-from harness.cluster.spec import TODAY
 from harness.lab import Lab
 from harness.procedures import guarded
 
@@ -50,7 +49,7 @@ def assert_every_quorum_is_listed(view: ClusterView, *, is_finished: bool = Fals
 @example(members=3, sequence=(("replace", 0, 0), ("replace", 0, 1), ("replace", 0, 2)), seed=0)
 @example(members=3, sequence=(("replace", 0, 0), ("remove", 0, 0), ("add", 0, 3)), seed=0)
 def test_every_node_lists_running_member_after_any_single_failure(ovn: Lab, members, sequence, seed) -> None:
-    with ovn.closing(ClusterSpec(members=members, spares=3, versions=TODAY), Tape(seed=seed)) as cluster:
+    with ovn.closing(ClusterSpec(members=members, spares=3), Tape(seed=seed)) as cluster:
         original_pods = {pod.name for pod in cluster.view().pods_of("ovs")}
         for number, change in enumerate(sequence, 1):
             plan = plan_change(cluster.view(), *change)

@@ -10,7 +10,6 @@ import pytest
 from harness import scenario
 from harness._scenario.pod_network import assert_pod_network_works
 from harness.cluster import Database
-from harness.cluster.spec import TODAY
 from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
@@ -20,7 +19,7 @@ pytestmark = pytest.mark.ovn(backends=["sim", "kind"])
 
 
 def test_guarded_replace_remove_and_add_keep_quorum_and_every_write(ovn: support.ClusterFactory, ovn_record) -> None:
-    executor = support.cluster(ovn, 3, spares=1, versions=TODAY)
+    executor = support.cluster(ovn, 3, spares=1)
     members = set(support.labelled_nodes(executor))
     spare = executor.view().nodes[-1].name
     assert_pod_network_works(executor)
@@ -46,7 +45,7 @@ def test_guarded_replace_remove_and_add_keep_quorum_and_every_write(ovn: support
 
 @support.NOT_IN_DEFAULT_KIND_RUN
 def test_guarded_remove_of_leader_keeps_quorum_and_every_write(ovn: support.ClusterFactory, ovn_record) -> None:
-    executor = support.cluster(ovn, 3, versions=TODAY)
+    executor = support.cluster(ovn, 3)
     assert_pod_network_works(executor)
     removed = support.leader(executor, Database.NB)
     members = set(support.labelled_nodes(executor)) - {removed}

@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 from harness import ClusterSpec, Fault, FaultKind, Tape, scenario
 from harness.cluster import DATABASES, health
 from harness.cluster.faults import FaultPlan, TimedFault
-from harness.cluster.spec import TODAY
 from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
@@ -71,18 +70,18 @@ def reboot_all(cluster: LabExecutor, conditions: Reboots, *, uses_check: bool) -
 
 @given(conditions=reboots(PROBLEMS))
 def test_rolling_reboot_loses_quorum_if_it_waits_only_for_node(ovn: Lab, conditions: Reboots) -> None:
-    with ovn.closing(ClusterSpec(members=3, versions=TODAY), Tape(seed=conditions.seed)) as cluster:
+    with ovn.closing(ClusterSpec(members=3), Tape(seed=conditions.seed)) as cluster:
         assert reboot_all(cluster, conditions, uses_check=False) > 2 * MAX_STALL
 
 
 @given(conditions=reboots([None, *PROBLEMS]))
 def test_rolling_reboot_keeps_quorum_if_it_waits_for_check_stop(ovn: Lab, conditions: Reboots) -> None:
-    with ovn.closing(ClusterSpec(members=3, versions=TODAY), Tape(seed=conditions.seed)) as cluster:
+    with ovn.closing(ClusterSpec(members=3), Tape(seed=conditions.seed)) as cluster:
         assert reboot_all(cluster, conditions, uses_check=True) <= MAX_STALL
 
 
 def test_all_members_can_be_replaced_in_turn(ovn: scenario.ClusterFactory) -> None:
-    cluster = scenario.cluster(ovn, 3, spares=3, versions=TODAY)
+    cluster = scenario.cluster(ovn, 3, spares=3)
     names = [node.name for node in cluster.view().nodes]
     for old, new in zip(names[:3], names[3:], strict=True):
         outcome = scenario.swap(cluster, guarded.replace(cluster.view(), old, new))
@@ -98,7 +97,7 @@ def test_all_members_can_be_replaced_in_turn(ovn: scenario.ClusterFactory) -> No
 
 def test_rotation_works_if_new_nodes_arrive_with_control_plane_label(ovn: scenario.ClusterFactory) -> None:
     """The platform would restore this label on the old node, so the plans add first and then delete the old Node."""
-    cluster = scenario.cluster(ovn, 3, spares=3, versions=TODAY, label=(CONTROL_PLANE, ""))
+    cluster = scenario.cluster(ovn, 3, spares=3, label=(CONTROL_PLANE, ""))
     names = [node.name for node in cluster.view().nodes]
     for old, new in zip(names[:3], names[3:], strict=True):
         cluster.label_node(new, CONTROL_PLANE, "")

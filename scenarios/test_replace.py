@@ -7,7 +7,6 @@ import pytest
 from harness import scenario
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.spec import TODAY
 from harness.procedures import guarded, steps
 from scenarios import support
 
@@ -56,7 +55,7 @@ def test_guarded_replace_keeps_every_write_if_member_freezes_at_kick(ovn: suppor
 @pytest.mark.ovn(backends=["sim"])
 def test_guarded_replace_keeps_sb_updated_if_operator_pauses_between_kicks(ovn: support.ClusterFactory) -> None:
     """Once the old node has left nb, ovn-northd can reach both leaders only if sb's leadership is transferred."""
-    executor = support.cluster(ovn, 3, spares=1, versions=TODAY)
+    executor = support.cluster(ovn, 3, spares=1)
     node = support.target(executor, "leads-both")
     plan = guarded.replace(executor.view(), node, executor.view().nodes[-1].name)
     outcome = support.swap(executor, plan, pace=support.CAREFUL_PACE)

@@ -9,17 +9,21 @@ import shlex
 import subprocess
 import sys
 from contextlib import closing
-from dataclasses import fields
+from dataclasses import fields, replace
 from pathlib import Path
 
 import pytest
+from hypothesis import find, settings
 
+import harness
+from ci.pinned import V1_13_OVS_3_1
+from harness import strategies
 from harness.addons.gate.config import Statement
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
-from tests.support.cli import ovnswap
+from tests.support.cli import PAGE, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
@@ -27,8 +31,10 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 STATED = '[cluster]\nkube-ovn = "v1.15.24"\nkubernetes = "1.33"\nmembers = 5\n'
-ALL = 'applies-to = "all"\n'
 NODE = "kube-ovn-control-plane3"
+PASTED = tuple(str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
+"""Input that shows no release."""
+REMOVAL_RUNBOOK = ROOT / "examples" / "manual-removal" / "remove-node.md"
 PRODUCTION = ClusterSpec(
     members=4,
     spares=1,
@@ -80,12 +86,12 @@ def inject_fault(node: str, *options: str) -> tuple[str, str, int]:
 @pytest.mark.parametrize(
     ("config", "node", "options", "expected"),
     [
-        (ALL + STATED, NODE, (), ("v1.15.24", "1.33", 5)),
-        (ALL + STATED, NODE, ("--members", "4", "--kube-ovn", "v1.16.2"), ("v1.16.2", "1.33", 4)),
-        (ALL, NODE, (), (TODAY.kube_ovn, "1.36", 3)),
-        (f'{ALL}[cluster]\nfile = "cluster.txt"', "rack3", (), ("v1.14.41", "1.31", 4)),
-        (f'{ALL}[cluster]\nfile = "cluster.txt"', NODE, ("--members", "5"), ("v1.14.41", "1.31", 5)),
-        (f'{ALL}[cluster]\nfile = "cluster.txt"\nkubernetes = "1.35"', "rack3", (), ("v1.14.41", "1.35", 4)),
+        (STATED, NODE, (), ("v1.15.24", "1.33", 5)),
+        (STATED, NODE, ("--members", "4", "--kube-ovn", "v1.16.2"), ("v1.16.2", "1.33", 4)),
+        ("", NODE, (), (TODAY.kube_ovn, "1.36", 3)),
+        ('[cluster]\nfile = "cluster.txt"', "rack3", (), ("v1.14.41", "1.31", 4)),
+        ('[cluster]\nfile = "cluster.txt"', NODE, ("--members", "5"), ("v1.14.41", "1.31", 5)),
+        ('[cluster]\nfile = "cluster.txt"\nkubernetes = "1.35"', "rack3", (), ("v1.14.41", "1.35", 4)),
     ],
     ids=["stated", "options", "nothing", "file", "file-and-size", "file-and-release"],
 )
@@ -105,7 +111,7 @@ def test_command_uses_stated_cluster(project, find_lab, config: str, node: str, 
     ],
 )
 def test_every_lab_copies_stated_cluster_file(project, command: str) -> None:
-    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    project('[cluster]\nfile = "cluster.txt"')
     output = succeed(*command.split()).output
     assert "using ovnswap.toml: a copy of the cluster in cluster.txt" in output
     assert "rack" in output
@@ -114,43 +120,83 @@ def test_every_lab_copies_stated_cluster_file(project, command: str) -> None:
 
 @needs_kubectl
 def test_practice_lab_copies_stated_cluster_file(project) -> None:
-    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    project('[cluster]\nfile = "cluster.txt"')
     succeed("lab", "--", "sh", "-c", "kubectl get node -o name >nodes.txt")
     assert Path("nodes.txt").read_text().split() == [f"node/{name}" for name in PRODUCTION.node_names()]
 
 
 def test_lint_uses_stated_cluster_file(project) -> None:
-    project(f'{ALL}[cluster]\nfile = "cluster.txt"')
+    project('[cluster]\nfile = "cluster.txt"')
     commands = "kubectl -n kube-system set env deploy/ovn-central -c ovn-central NODE_IPS=10.9.0.1,10.9.0.2,10.9.0.3"
     Path("remove.sh").write_text(f"#!/bin/sh\nkubectl label node rack4 kube-ovn/role-\n{commands}\n")
     assert ovnswap("lint", "remove.sh").stdout == ovnswap("lint", "remove.sh", "cluster.txt").stdout != ""
 
 
-def test_older_project_keeps_its_lab_and_gets_note(project) -> None:
-    without_file = succeed("plan", "remove", NODE, "--backend", "sim", "-o", "json")
+@pytest.mark.parametrize("scope", ["all", "gate"])
+def test_file_with_former_scope_key_applies_to_every_lab(project, scope: str) -> None:
+    project(f'version = 1\napplies-to = "{scope}"\n{STATED}')
+    assert plan_lab(NODE) == ("v1.15.24", "1.33", 5)
+
+
+@pytest.mark.parametrize(
+    "config",
+    ["[cluster]\nmembers = 0", '[cluster]\nfile = "absent.txt"', "[cluster]\nmembers = ", 'applies-to = "some"'],
+)
+def test_invalid_file_is_error_for_lab(project, config: str) -> None:
+    project(config)
+    assert ovnswap("status", "--backend", "sim").exit_code == ExitCode.USAGE
+    assert succeed("rehearse", "remove", NODE, "--no-faults", "--no-config")
+    assert succeed("rehearse", "remove", "rack3", "--no-faults", "cluster.txt")
+
+
+def test_single_run_with_both_releases_keeps_stated_size(project) -> None:
     project(STATED)
-    result = succeed("plan", "remove", NODE, "--backend", "sim", "-o", "json")
-    assert result.stdout == without_file.stdout
-    (note,) = [line for line in result.stderr.splitlines() if "ovnswap.toml" in line]
-    assert "v1.13.15 instead of v1.15.24" in note
-    assert ALL.strip() in note
-    options = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33")
-    assert "3 members instead of 5" in succeed("status", "--backend", "sim", *options).stderr
-    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", *options, "--members", "5").output
+    assert inject_fault(NODE, "--kube-ovn", "v1.14.41", "--kubernetes", "1.30") == ("v1.14.41", "1.30", 5)
 
 
-@pytest.mark.parametrize(("scope", "code"), [("", ExitCode.OK), (ALL, ExitCode.USAGE)])
-@pytest.mark.parametrize("cluster", ["members = 0", 'file = "absent.txt"', "members = "])
-def test_invalid_file_is_error_only_where_it_applies(project, scope: str, cluster: str, code: ExitCode) -> None:
-    project(f"{scope}[cluster]\n{cluster}\n")
-    assert ovnswap("status", "--backend", "sim").exit_code == code
+@pytest.mark.parametrize(("config", "expected"), [("", (TODAY.kube_ovn, "1.36", 3)), (STATED, ("v1.15.24", "1.33", 3))])
+def test_input_without_releases_gets_default_releases(project, config: str, expected) -> None:
+    project(config)
+    assert rehearse_lab("remove", NODE, "--no-faults", *PASTED) == expected
+    succeed("plan", "remove", NODE, *PASTED, "-f", "plan.json")
+    assert rehearse_lab("plan.json", "--no-faults", *PASTED) == expected
 
 
-def test_setting_inside_table_is_rejected(project) -> None:
-    project(STATED + ALL)
-    result = ovnswap("status", "--backend", "sim")
-    assert result.exit_code == ExitCode.USAGE
-    assert "above the first table" in result.stderr
+def test_gate_gives_stated_releases_to_input_without_releases(project) -> None:
+    project(STATED)
+    sources = [word for name in PASTED for word in ("--from", name)]
+    output = ovnswap("gate", "guarded:remove", *sources, "--runs", "1", "--jobs", "1", "--replays", "0").stdout
+    assert "3 members on Kubernetes 1.33, Kube-OVN v1.15.24" in output
+
+
+def test_input_with_releases_ignores_stated_releases(project) -> None:
+    project(STATED)
+    assert rehearse_lab("remove", "rack3", "--no-faults", "cluster.txt") == ("v1.14.41", "1.31", 4)
+
+
+@pytest.mark.parametrize(
+    ("config", "members", "versions"), [("", 3, TODAY), (STATED, 5, Versions((1, 33), "v1.15.24", "3.5.4"))]
+)
+def test_python_api_uses_default_cluster(project, config: str, members: int, versions: Versions) -> None:
+    project(config)
+    assert find(strategies.clusters(), lambda _: True, settings=settings(database=None)).versions == versions
+    with closing(harness.create_cluster("sim", ClusterSpec(members=1, versions=V1_13_OVS_3_1))) as cluster:
+        assert cluster.view().versions == V1_13_OVS_3_1
+    with closing(harness.create_cluster("sim", ClusterSpec(members=members))) as cluster:
+        assert cluster.view().versions == versions
+        plan = harness.procedures.guarded.remove(cluster.view(), NODE)
+    tested = harness.rehearse(plan, runs=1, jobs=1).case.spec
+    assert (tested.members, tested.versions) == (members, versions)
+    saved = replace(plan, lab=V1_13_OVS_3_1)
+    assert harness.rehearse(saved, runs=1, jobs=1).case.spec.versions == V1_13_OVS_3_1
+
+
+def test_replay_command_of_runbook_keeps_its_own_cluster(project) -> None:
+    Path("remove.md").write_text(REMOVAL_RUNBOOK.read_text().replace("172.18.0.", "10.77.0."))
+    first = ovnswap("rehearse", "remove.md", "--no-faults", "-o", "json").stdout
+    assert "10.77.0." in first
+    project(STATED)
+    assert ovnswap(*shlex.split(json.loads(first)["replay"])[1:], "-o", "json").stdout == first
 
 
 @pytest.mark.parametrize(("config", "node"), [(STATED, NODE), ('[cluster]\nfile = "cluster.txt"', "rack3")])
@@ -159,7 +205,7 @@ def test_replay_command_gives_same_run_inside_and_outside_project(project, confi
         return json.loads(succeed(*arguments, "-o", "json").stdout)
 
     outside = run("rehearse", "remove", NODE, "--at", "2:before:delay@nb-leader", "--seed", "4")
-    project(ALL + config)
+    project(config)
     inside = run("rehearse", "remove", node, "--at", "2:before:delay@nb-leader", "--seed", "4")
     assert inside != outside
     assert run(*shlex.split(outside["replay"])[1:]) == outside
@@ -168,13 +214,13 @@ def test_replay_command_gives_same_run_inside_and_outside_project(project, confi
 
 
 def test_saved_plan_keeps_its_releases_if_statement_changes(project) -> None:
-    project(ALL + STATED)
+    project(STATED)
     succeed("plan", "remove", NODE, "--backend", "sim", "-f", "plan.json")
-    project(ALL + STATED.replace("v1.15.24", "v1.16.2"))
+    project(STATED.replace("v1.15.24", "v1.16.2"))
     assert rehearse_lab("plan.json", "--no-faults") == ("v1.15.24", "1.33", 5)
 
 
-@pytest.mark.parametrize(("planned", "stated"), [(5, ""), (5, ALL + "[cluster]\nmembers = 4"), (3, ALL + STATED)])
+@pytest.mark.parametrize(("planned", "stated"), [(5, ""), (5, "[cluster]\nmembers = 4"), (3, STATED)])
 def test_saved_plan_keeps_its_size(project, planned: int, stated: str) -> None:
     succeed("plan", "remove", NODE, "--backend", "sim", "--members", str(planned), "-f", "plan.json")
     project(stated)
@@ -187,18 +233,6 @@ def test_single_run_reports_lab_that_needs_another_plan(project) -> None:
     note = "does not match this lab"
     assert note in succeed("rehearse", "plan.json", "--no-faults", "--members", "3").stderr
     assert note not in succeed("rehearse", "plan.json", "--no-faults").stderr
-
-
-@pytest.mark.parametrize("setting", ['applies_to="all"', "appliesTo = 'all'", 'scope = "all"'])
-def test_misspelled_setting_is_rejected(project, setting: str) -> None:
-    project(f"{setting}\n{STATED}")
-    assert ovnswap("status", "--backend", "sim").exit_code == ExitCode.USAGE
-
-
-def test_older_project_gets_note_about_size(project) -> None:
-    project("[cluster]\nmembers = 5")
-    assert "3 members instead of 5" in succeed("status", "--backend", "sim").stderr
-    assert "ovnswap.toml" not in succeed("status", "--backend", "sim", "--members", "4").output
 
 
 def test_plan_from_cluster_file_records_releases(project) -> None:
@@ -226,7 +260,7 @@ def test_rehearsal_applies_or_reports_every_key(project, key: str) -> None:
     table, effect = KEYS[key]
     Path("restart.sh").write_text("#!/bin/sh\nkubectl -n kube-system rollout restart deploy/kube-ovn-controller\n")
     outputs = []
-    for config in (ALL, ALL + table):
+    for config in ("", table):
         project(config)
         outputs.append(succeed("rehearse", "restart.sh", "--as-is", "--no-faults", "-o", "json").output)
     assert [effect in output for output in outputs] == [False, True], outputs[1]
@@ -259,28 +293,27 @@ def run_pytest(*arguments: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     ("config", "labs", "line"),
     [
-        (ALL + STATED, ["v1.15.24 33 5 kube", "v1.16.2 33 2 kube", "v1.15.24 33 1 kube"], "using ovnswap.toml: 5 mem"),
+        (STATED, ["v1.15.24 33 5 kube", "v1.16.2 33 2 kube", "v1.15.24 33 1 kube"], "using ovnswap.toml: 5 mem"),
         (
-            f'{ALL}[cluster]\nfile = "cluster.txt"',
+            '[cluster]\nfile = "cluster.txt"',
             ["v1.14.41 31 4 rack", "v1.16.2 31 2 kube", "v1.14.41 31 1 kube"],
             "using ovnswap.toml: a copy",
         ),
-        (ALL, ["v1.16.2 36 3 kube", "v1.16.2 36 2 kube", "v1.16.2 36 1 kube"], "using ovnswap.toml: no Kube-OVN"),
-        (STATED, ["v1.13.15 20 3 kube", "v1.16.2 36 2 kube", "v1.13.15 20 1 kube"], "instead of v1.15.24"),
+        ("", ["v1.16.2 36 3 kube", "v1.16.2 36 2 kube", "v1.16.2 36 1 kube"], "using ovnswap.toml: no Kube-OVN"),
     ],
-    ids=["stated", "file", "nothing", "older-project"],
+    ids=["stated", "file", "nothing"],
 )
 def test_scenario_uses_stated_cluster(project, config: str, labs: list[str], line: str) -> None:
     project(config)
     Path("test_labs.py").write_text(SCENARIO)
     result = run_pytest("test_labs.py")
     assert result.returncode == 0, result.stdout
-    assert re.findall(r"(?m)^lab (.*)", result.stdout) == [*labs, "v1.13.15 20 1 kube"]
+    assert re.findall(r"(?m)^lab (.*)", result.stdout) == [*labs, "v1.16.2 36 1 kube"]
     assert line in result.stdout
 
 
 def test_scenario_fails_with_error_of_invalid_file(project) -> None:
-    project(f"{ALL}[cluster]\nmembers = 0\n")
+    project("[cluster]\nmembers = 0\n")
     Path("test_labs.py").write_text(SCENARIO)
     result = run_pytest("test_labs.py")
     assert result.returncode == 1

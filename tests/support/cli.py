@@ -66,7 +66,7 @@ def error_of(result: Result, kind: type[OvnswapError] = OvnswapError) -> Ovnswap
 
 def apply_without_loss(*arguments: str) -> dict[str, Any]:
     """Run ``ovnswap apply`` and return its JSON result. The run must end healthy, with every acknowledged row."""
-    result = ovnswap("apply", *arguments, "-o", "json")
+    result = ovnswap("apply", *arguments, *SIM, "-o", "json")
     assert result.exit_code == 0, result.output
     run: dict[str, Any] = json.loads(result.stdout)
     assert run["client"]["rows"] == {"lost": [], "notAsked": []}

@@ -19,7 +19,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.api_server import UID, kubeconfig
-from tests.support.cli import error_message, ovnswap
+from tests.support.cli import SIM, error_message, ovnswap
 from tests.support.collect.cluster_server import cluster_server
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
@@ -56,7 +56,7 @@ def file(kubectl: FakeKubectl) -> str:
 
 def test_apply_builds_lab_from_cluster_file(file: str, tmp_path: Path) -> None:
     journal_options = ("--journal", str(tmp_path / "journal"))
-    result = ovnswap("apply", "replace", "n2", "--with", "n4", file, *journal_options)
+    result = ovnswap("apply", "replace", "n2", "--with", "n4", file, *journal_options, *SIM)
     assert result.exit_code == 0, result.stderr
     assert re.search(rf"(?m)^on: sim\b.*{re.escape(file)}", result.stderr)
     assert "assumed:" not in result.stderr

@@ -293,7 +293,7 @@ def test_apply_rejects_plan_as_stale_if_new_node_is_already_member(tmp_path: Pat
     assert (
         ovnswap("plan", "replace", OLD_NODE, "--with", "kube-ovn-control-plane4", *SIM, "-f", str(path)).exit_code == 0
     )
-    result = ovnswap("apply", str(path), "--members", "5")
+    result = ovnswap("apply", str(path), "--members", "5", *SIM)
     assert result.exit_code == ExitCode.STALE
     assert mentions(str(error_of(result, PlanStale)), "kube-ovn-control-plane4", OLD_NODE)
 

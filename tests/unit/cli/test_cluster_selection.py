@@ -59,7 +59,7 @@ def test_json_output_marks_example_cluster(arguments: tuple[str, ...], tmp_path:
     if arguments[0] == "plan":
         path = tmp_path / "plan.json"
         ovnswap(*arguments, "-f", str(path))
-        assert ovnswap("apply", str(path)).exit_code == 0
+        assert ovnswap("apply", str(path), *SIM).exit_code == 0
 
 
 @pytest.mark.parametrize("arguments", [("status", "--exit-code"), ("check", *REMOVE), ("guide", *REMOVE)])

@@ -240,7 +240,7 @@ def test_gate_separates_runbooks_from_kubectl_output_files() -> None:
 
 def test_apply_and_history_mark_lab_runs(tmp_path: Path) -> None:
     env = {"XDG_STATE_HOME": str(tmp_path)}
-    assert labeled(ovnswap("apply", "remove", OLD_NODE, env=env).stdout, "lab")
+    assert labeled(ovnswap("apply", "remove", OLD_NODE, *SIM, env=env).stdout, "lab")
     listed = ovnswap("history", env=env).stdout.splitlines()
     assert mentions(listed[-1], "lab")
     assert max(map(len, listed)) <= 80
@@ -271,7 +271,7 @@ def test_apply_runs_plan_saved_as_yaml(tmp_path: Path, name: str, head: str) -> 
     text = path.read_text(encoding="utf-8")
     assert text.startswith("apiVersion: ")
     path.write_text(head + text, encoding="utf-8")
-    assert ovnswap("apply", str(path)).exit_code == 0
+    assert ovnswap("apply", str(path), *SIM).exit_code == 0
 
 
 @pytest.mark.parametrize("command", ["apply", "rehearse"])
@@ -291,7 +291,7 @@ def test_wide_status_shows_all_columns() -> None:
 
 def test_dry_run_option_accepts_missing_value() -> None:
     for arguments in (("apply", "remove", OLD_NODE, "--dry-run"), ("apply", "--dry-run", "remove", OLD_NODE)):
-        error = error_of(ovnswap(*arguments), BadInput)
+        error = error_of(ovnswap(*arguments, *SIM), BadInput)
         assert mentions(error.seen, "--dry-run")
         assert mentions(error.todo, f"ovnswap plan remove {OLD_NODE}")
     assert "'client' is not 'server'" in error_message(ovnswap("apply", "remove", OLD_NODE, "--dry-run", "client"))

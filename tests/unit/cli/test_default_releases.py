@@ -1,7 +1,4 @@
-"""Tests for the default Kubernetes, Kube-OVN and OVS releases of a lab.
-
-New labs use current releases. Saved plans and replay commands that name no release keep the original defaults.
-"""
+"""Tests that a lab has the newest examined releases, unless its input records others."""
 
 from __future__ import annotations
 
@@ -16,11 +13,11 @@ from harness.cli.commands import gate
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput
 from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
-from tests.support.messages import labeled, mentions
+from tests.support.messages import mentions
 
 KUBERNETES = "Kubernetes {}.{}".format(*TODAY.kubernetes)
 CURRENT_RELEASES = f"{KUBERNETES}, Kube-OVN {TODAY.kube_ovn}, OVS {TODAY.ovs}"
-ORIGINAL_RELEASES = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
+OLD_RELEASES = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
 REMOVE = ("rehearse", "remove", OLD_NODE)
 
 
@@ -29,12 +26,12 @@ REMOVE = ("rehearse", "remove", OLD_NODE)
     [
         ("--calm", CURRENT_RELEASES),
         ("--calm --kubernetes 1.30", CURRENT_RELEASES.replace(KUBERNETES, "Kubernetes 1.30")),
-        ("--calm --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", ORIGINAL_RELEASES),
+        ("--calm --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", OLD_RELEASES),
         ("--calm --kube-ovn v1.14.20", f"{KUBERNETES}, Kube-OVN v1.14.20, OVS 3.3.5"),
-        ("--calm --kube-ovn v1.16.2 --seed 7", "Kubernetes 1.20, Kube-OVN v1.16.2, OVS 3.1"),
-        ("--calm --seed 7", ORIGINAL_RELEASES),
-        ("--at 2:after:crash@kube-ovn-control-plane", ORIGINAL_RELEASES),
-        ("--tape 'tape/1; happy'", ORIGINAL_RELEASES),
+        ("--calm --seed 7", CURRENT_RELEASES),
+        ("--at 2:after:crash@kube-ovn-control-plane", CURRENT_RELEASES),
+        ("--tape 'tape/2; happy'", CURRENT_RELEASES),
+        ("--tape 'tape/1; happy'", OLD_RELEASES),
     ],
 )
 def test_rehearsal_and_its_replay_command_use_same_software_versions(options: str, releases: str) -> None:
@@ -44,39 +41,27 @@ def test_rehearsal_and_its_replay_command_use_same_software_versions(options: st
     assert releases in again.stderr
 
 
-def test_older_default_releases_are_reported_with_options_for_current_ones() -> None:
-    first = ovnswap(*REMOVE, "--calm", "--seed", "7", "-o", "json")
-    (note,) = labeled(first.stderr, "note")
-    assert "--seed" in note
-    current = ovnswap(*REMOVE, "--calm", "--seed", "7", *note[note.index("--kubernetes") :].split())
-    assert CURRENT_RELEASES in current.stderr
-    assert labeled(current.stderr, "note") == []
-    assert "--kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1" in json.loads(first.stdout)["replay"]
-
-
 def save_plan(path: Path, *options: str) -> str:
     assert ovnswap("plan", "remove", OLD_NODE, *SIM, *options, "-f", str(path)).exit_code == 0
     return str(path)
 
 
-@pytest.mark.parametrize("command", ["rehearse --calm", "apply"])
+@pytest.mark.parametrize("command", ["rehearse --calm", "apply --backend sim"])
 def test_saved_plan_supplies_software_versions_for_lab(tmp_path: Path, command: str) -> None:
     name, *more = command.split()
     plan = save_plan(tmp_path / "plan.json", "--kubernetes", "1.30", "--ovs", "3.5")
     result = ovnswap(name, plan, *more, env={"XDG_STATE_HOME": str(tmp_path)})
     assert result.exit_code == 0, result.stderr
-    assert "Kubernetes 1.30, Kube-OVN v1.13.15, OVS 3.5" in result.stderr
+    assert f"Kubernetes 1.30, Kube-OVN {TODAY.kube_ovn}, OVS 3.5," in result.stderr
 
 
-@pytest.mark.parametrize("name", ["plan.json", "plan.md", "plan.sh"])
+@pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
 @pytest.mark.slow
-def test_saved_plan_without_releases_uses_original_defaults(tmp_path: Path, name: str) -> None:
-    path = Path(save_plan(tmp_path / name))
-    if path.suffix == ".json":
-        path.write_text(json.dumps({key: part for key, part in json.loads(path.read_text()).items() if key != "lab"}))
-    result = ovnswap("rehearse", str(path), "--calm")
+def test_export_supplies_software_versions_for_lab(tmp_path: Path, name: str) -> None:
+    path = save_plan(tmp_path / name, "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
+    result = ovnswap("rehearse", path, "--calm")
     assert result.exit_code == 0, result.stderr
-    assert ORIGINAL_RELEASES in result.stderr
+    assert OLD_RELEASES in result.stderr
 
 
 @pytest.mark.parametrize("lab", ["1.30", {"kubernetes": "new", "kubeOvn": "", "ovs": ""}, {"kubernetes": 1.3}])

@@ -20,7 +20,7 @@ from harness.cli.inputs.runbooks import SelectedRunbook, bind_to_lab
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode, PlanStale
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
@@ -311,9 +311,17 @@ def test_lab_starts_with_failure_that_cluster_file_shows(name: str, tmp_path: Pa
     assert planned.exit_code == 0, planned.stderr
     rehearsed = ovnswap("rehearse", saved, file, "--faults", "operator-dies", "--runs", "1", "--jobs", "1")
     assert rehearsed.exit_code == 0, rehearsed.stderr
-    applied = ovnswap("apply", *FIX_FOR_CLUSTER[name], file)
+    applied = ovnswap("apply", *FIX_FOR_CLUSTER[name], file, "--backend", "sim")
     assert applied.exit_code == 0, applied.stderr
     assert "end:     healthy" in applied.stdout
+
+
+@pytest.mark.parametrize("release", ["v1.13.15", "v1.16.2"])
+def test_lab_reproduces_stale_member_of_one_database(release: str) -> None:
+    spec = cluster_spec.spec_from_files([str(CLUSTERS / "nb-damaged.txt")], ClusterOptions(kube_ovn=release)).spec
+    with closing(open_lab(Case(PlanRequest("guarded", "repair", OLD_NODE), spec))) as lab:
+        view = lab.view()
+    assert [health.member_hosts(view, database).count(spec.address(OLD_NODE)) for database in DATABASES] == [2, 1]
 
 
 def test_error_suggests_initial_fault_if_lab_cannot_reproduce_cluster_state() -> None:
@@ -478,6 +486,6 @@ def test_size_options_conflict_with_from_option(option: str) -> None:
 
 def test_lab_spec_reports_assumed_software_versions() -> None:
     derived = cluster_spec.spec_from_files(PASTED, ClusterOptions())
-    assert derived.spec.versions == V1_13_OVS_3_1
+    assert derived.spec.versions == TODAY
     assert any(mentions(text, "v1.13.15") for text in derived.assumptions)
     assert any(mentions(text, "nb 4984", "nb d64b") for text in derived.assumptions)

@@ -13,6 +13,7 @@ import click
 import pytest
 
 from harness.cli.app import cli
+from harness.cluster.spec import TODAY
 from harness.executors.sim import executor
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
 from tests.support.messages import labeled
@@ -111,27 +112,26 @@ def test_gate_keeps_configured_ovs_unless_it_is_for_other_release(
 @pytest.mark.parametrize(
     ("command", "ovs"),
     [
-        (f"plan remove {OLD_NODE}", "3.1"),
-        (f"rehearse remove {OLD_NODE}", "3.5.4"),
+        (f"plan remove {OLD_NODE}", TODAY.ovs),
+        (f"rehearse remove {OLD_NODE}", TODAY.ovs),
         (f"rehearse remove {OLD_NODE} --seed 7 --kube-ovn v1.14.31", SHIPPED_OVS),
         ("rehearse plan.md --no-faults --kube-ovn v1.14.31", SHIPPED_OVS),
         ("lab --seed 7 --kube-ovn v1.14.31 -- true", SHIPPED_OVS),
-        # Earlier releases printed replay commands of these forms for runs on OVS 3.1.
-        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --at 2:after:crash@{OLD_NODE}", "3.1"),
-        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --replay-schedule '{DEFAULT_SCHEDULE}'", "3.1"),
-        ("rehearse remove.json --kube-ovn v1.14.31 --seed 7 --calm", "3.1"),
-        ("lab --kube-ovn v1.14.31 --game-day 7 -- true", "3.1"),
+        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --at 2:after:crash@{OLD_NODE}", SHIPPED_OVS),
+        (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --replay-schedule '{DEFAULT_SCHEDULE}'", SHIPPED_OVS),
+        ("rehearse remove.json --kube-ovn v1.14.31 --seed 7 --calm", SHIPPED_OVS),
+        ("lab --kube-ovn v1.14.31 --game-day 7 -- true", SHIPPED_OVS),
     ],
 )
-def test_only_replay_commands_ignore_shipped_ovs(command: str, ovs: str, simulated_ovs: Callable[..., str]) -> None:
+def test_every_kind_of_run_simulates_shipped_ovs(command: str, ovs: str, simulated_ovs: Callable[..., str]) -> None:
     assert simulated_ovs(*shlex.split(command)) == ovs
 
 
 @pytest.mark.parametrize("command", ["apply", "rehearse"])
 def test_saved_plan_keeps_its_ovs_for_same_release(command: str, simulated_ovs: Callable[..., str]) -> None:
     assert ovnswap("plan", "remove", OLD_NODE, *RELEASE, "--ovs", "3.1", "-f", "plan.json").exit_code == 0
-    assert simulated_ovs(command, "plan.json") == simulated_ovs(command, "plan.json", *RELEASE) == "3.1"
-    assert simulated_ovs(command, "plan.json", "--kube-ovn", "v1.16.2") == "3.5.4"
+    assert simulated_ovs(command, "plan.json", *SIM) == simulated_ovs(command, "plan.json", *SIM, *RELEASE) == "3.1"
+    assert simulated_ovs(command, "plan.json", *SIM, "--kube-ovn", "v1.16.2") == "3.5.4"
 
 
 def test_plan_records_shipped_ovs() -> None:
@@ -142,7 +142,7 @@ def test_lab_from_input_prefers_ovs_that_input_shows(simulated_ovs: Callable[...
     Path("ovs.txt").write_text("$ ovsdb-server --version\novsdb-server (Open vSwitch) 3.1.2\n")
     command = ("rehearse", "remove", OLD_NODE, *PASTED, "--kube-ovn", "v1.12.28")
     replay = ("--seed", "7", "--no-faults")
-    assert (simulated_ovs(*command), simulated_ovs(*command, *replay)) == ("3.1.5", "3.1")
+    assert simulated_ovs(*command) == simulated_ovs(*command, *replay) == "3.1.5"
     assert simulated_ovs(*command, "ovs.txt") == simulated_ovs(*command, "ovs.txt", *replay) == "3.1.2"
 
 

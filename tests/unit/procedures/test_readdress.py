@@ -7,7 +7,7 @@ import pytest
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
 from harness.procedures.guarded import readdress
-from tests.support.cli import error_of, ovnswap
+from tests.support.cli import SIM, error_of, ovnswap
 from tests.support.messages import mentions
 from tests.support.step_lookup import at
 from tests.support.views import healthy, names_of
@@ -25,7 +25,7 @@ def test_readdress_rejects_unchanged_member_and_non_member():
 
 
 def test_readdress_joins_node_at_its_new_address():
-    result = ovnswap("apply", "readdress", B, *MOVED)
+    result = ovnswap("apply", "readdress", B, *MOVED, *SIM)
     assert result.exit_code == 0, result.output
     assert "3 members (172.18.0.104, 172.18.0.3, 172.18.0.5)" in result.stdout
 

@@ -25,7 +25,7 @@ from harness.runner.runner import run
 from harness.tape import Tape
 from harness.util.tagged_text import find_tag, has_tag
 from tests.support import step_lookup
-from tests.support.cli import apply_without_loss, error_of, ovnswap
+from tests.support.cli import SIM, apply_without_loss, error_of, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.views import healthy
 
@@ -96,7 +96,7 @@ def test_exported_plan_names_node_and_container_for_bootstrap(file, text, tmp_pa
 
 
 def test_recover_is_refused_while_members_are_restarting():
-    result = ovnswap("apply", "recover", "--begin", f"restart@{B}", "--begin", f"restart@{C}")
+    result = ovnswap("apply", "recover", "--begin", f"restart@{B}", "--begin", f"restart@{C}", *SIM)
     assert result.exit_code == 3
     assert mentions(error_of(result, Refused).seen, "AWAY")
 
@@ -118,7 +118,7 @@ def test_recover_is_refused_until_isolated_leader_steps_down():
 
 
 def test_recover_keeps_original_files_under_last_copy_name():
-    result = ovnswap("apply", "recover", *LOST, *GONE)
+    result = ovnswap("apply", "recover", *LOST, *GONE, *SIM)
     assert result.exit_code == 0, result.output
     assert "ovnnb_db.db.last-copy-" in result.stderr
     assert "ovnsb_db.db.last-copy-" in result.stderr

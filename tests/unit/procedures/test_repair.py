@@ -15,7 +15,7 @@ from harness.procedures.plan import Plan, load
 from harness.procedures.repair import repair
 from harness.procedures.steps import AwaitReturn, Backup, RemoveStale, RestartPod, ScaleMonitor, SetAside
 from harness.report import json_data
-from tests.support.cli import apply_without_loss, error_of, ovnswap
+from tests.support.cli import SIM, apply_without_loss, error_of, ovnswap
 from tests.support.messages import labeled, mentions
 from tests.support.views import Cluster, healthy, names_of
 
@@ -159,7 +159,7 @@ def test_apply_repairs_kicked_member_in_lab():
 
 @pytest.mark.parametrize("fault", ["wipe", "nb-damaged"])
 def test_apply_reports_file_with_rows_of_abandoned_cluster(fault):
-    result = ovnswap("apply", "repair", A, "--begin", f"{fault}@{A}")
+    result = ovnswap("apply", "repair", A, "--begin", f"{fault}@{A}", *SIM)
     assert result.exit_code == 0, result.output
     assert not labeled(result.stdout, "LOST")
     notes = labeled(result.stdout, "note")

@@ -21,7 +21,7 @@ from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, StopMachine
 from harness.report import json_data
-from tests.support.cli import OLD_NODE, error_of, ovnswap
+from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
 
@@ -71,7 +71,7 @@ def test_retire_skips_removal_for_non_member():
 
 
 def test_apply_retires_node_in_lab():
-    result = ovnswap("apply", "remove", OLD_NODE, "--from-kubernetes")
+    result = ovnswap("apply", "remove", OLD_NODE, "--from-kubernetes", *SIM)
     assert result.exit_code == 0, result.output
     assert f"delete node {OLD_NODE}" in result.stderr
     assert mentions(error_of(ovnswap("plan", "remove", "gone", "--from-kubernetes"), BadInput).seen, "gone")

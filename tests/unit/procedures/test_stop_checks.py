@@ -22,7 +22,7 @@ from harness.errors import BadInput, ExitCode
 from harness.procedures.stop.checks import check_deletion, is_allowed
 from harness.procedures.stop.live import check_live_stop
 from harness.report.stop_verdict import format_stop_verdict
-from tests.support.cli import TEXT, error_of, ovnswap
+from tests.support.cli import SIM, TEXT, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.maintenance.truth import Comparison, choose_state, compare, describe_state
@@ -173,7 +173,7 @@ def test_check_stop_reads_collected_file(tmp_path) -> None:
     assert ovnswap("check", "stop", A, str(path)).exit_code == ExitCode.OK
     assert ovnswap("check", "stop", A, B, str(path)).exit_code == ExitCode.REFUSED
     assert error_of(ovnswap("check", "stop", A, str(path), "--wait", "1m"), BadInput)
-    assert error_of(ovnswap("apply", "stop", A, str(path)), BadInput)
+    assert error_of(ovnswap("apply", "stop", A, str(path), *SIM), BadInput)
     path.write_text(re.sub(r"(?m)^.* check-cluster .*\n", "", text, count=1))
     codes = [ovnswap("check", "stop", node, str(path)).exit_code for node in (A, B)]
     assert codes == [ExitCode.REFUSED, ExitCode.OK], "the first member's file check is missing"

@@ -47,7 +47,7 @@ def run_on_plan(command: str, path: Path, *options: str) -> Result:
     arguments = PLAN_ARGUMENTS[path.stem].split()
     lab_options = ("--members", "--begin", "--kubernetes", "--kube-ovn", "--ovs")
     lab = [word for before, word in zip(["", *arguments], arguments, strict=False) if {before, word} & {*lab_options}]
-    return ovnswap(command, str(path), *lab, *options, env={"XDG_STATE_HOME": str(path.parent)})
+    return ovnswap(command, str(path), "--backend", "sim", *lab, *options, env={"XDG_STATE_HOME": str(path.parent)})
 
 
 @pytest.mark.parametrize(("commit", "name"), SAVED)
