@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, TypeGuard
 
@@ -124,7 +124,11 @@ def build_receipt(
         "procedure": request.procedure,
         "verb": request.verb,
         "nodes": [name for name in (request.node, request.spare) if name],
-        "versions": asdict(case.spec.versions),
+        "versions": {
+            "kubernetes": case.spec.versions.kubernetes,
+            "kube_ovn": case.spec.versions.kube_ovn,
+            "ovs": case.spec.versions.ovs,
+        },
         "backend": backend,
         "lab": lab_data(case.spec),
         "seed": case.seed,
@@ -207,7 +211,7 @@ def lab_data(spec: ClusterSpec) -> dict[str, Any]:
         **({"begin": [f"{fault}@{node}" for fault, node in spec.begin]} if spec.begin else {}),
         **({"leaders": list(spec.leaders)} if spec.leaders else {}),
         **({"versionCompatibility": spec.version_compatibility} if spec.version_compatibility else {}),
-        **({"sizesMiB": spec.sizes._asdict()} if spec.sizes is not None else {}),
+        **({"sizesMiB": {"nb": spec.sizes.nb, "sb": spec.sizes.sb}} if spec.sizes is not None else {}),
         "electionTimerMs": spec.election_timer_ms,
         "databaseFiles": [{"database": file.database.value, "sha256": file.digest} for file in spec.files],
     }

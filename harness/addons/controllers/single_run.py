@@ -453,7 +453,7 @@ def run_controller(
             finished=finished or bool(exit_codes) or stopped(),
         )
         reasons = tuple(failure._replace(at=failure.at - start) if failure.at else failure for failure in failures)
-        text = repr(
+        text = json.dumps(
             [
                 [(change.at, change.what, change.client_name) for change in changes],
                 reasons,

@@ -7,7 +7,7 @@ import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import product
 from math import inf
@@ -544,7 +544,7 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
         code = ExitCode.FAILED
     if form == "json":
         summary = replace(summary, explanation=explain_script_failure(result))
-        data = summary_data(summary, words) | {"stubs": [*map(asdict, script.stubs)]}
+        data = summary_data(summary, words) | {"stubs": [stub.as_dict() for stub in script.stubs]}
         return dump(data | _serialize_skipped([result]) | serialize_uncopied(case.spec)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += _format_known_issue(result)
@@ -623,7 +623,7 @@ def _format_advice(runs: Sequence[ScriptRun]) -> list[str]:
 
 def _serialize_skipped(runs: Sequence[ScriptRun]) -> dict[str, object]:
     commands = dict.fromkeys(command for run in runs for command in run.skipped_commands)
-    return {"refused": [*map(asdict, commands)], "next": advise_on_skipped_commands(runs) or None}
+    return {"refused": [command.as_dict() for command in commands], "next": advise_on_skipped_commands(runs) or None}
 
 
 def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
@@ -655,7 +655,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "verdict": tried.verdict,
         "way": tried.execution_method,
         "bashCheck": serialize_bash_check(tried.bash_check),
-        "stubs": [asdict(stub) for stub in tried.stubs],
+        "stubs": [stub.as_dict() for stub in tried.stubs],
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
         "calm": {
@@ -670,7 +670,7 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "switchRestarts": serialize_restarts(tried.calm.judged.switch_restarts),
         "runsWithSkippedHandovers": _find_skipped_handovers(tried).runs,
         "lost": [str(hit) for hit in tried.lost],
-        "branches": [asdict(finding) for finding in tried.branches],
+        "branches": [finding.as_dict() for finding in tried.branches],
         **_serialize_skipped(tried.all_runs),
         **serialize_uncopied(tried.spec),
         "broken": [

@@ -54,6 +54,7 @@ class RunCommand(Step):
     until_success: bool = False
     cleanup: bool = False
     use_run_cluster: bool = optional_field(False)
+    stored_as = ("RunCommand", "name", "arguments", "timeout", "until_success", "cleanup", "use_run_cluster")
     read_only: ClassVar[bool] = True  # It leaves ovn-central alone, so it affects neither quorum nor safe points.
     unseen = True
     heading = "{0.name}"

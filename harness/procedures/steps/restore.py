@@ -168,6 +168,7 @@ class CompareBackup(Step):
     database: Database
     file: str
     digest: str
+    stored_as = ("CompareBackup", "database", "file", "digest")
     read_only: ClassVar[bool] = True
     heading = "compare the backup with the running {0.database}"
     done = "the backup and the database have the same mac_prefix, and you have compared their row counts"
@@ -219,6 +220,7 @@ class RestoreBackup(Step):
     database: Database
     file: str
     digest: str
+    stored_as = ("RestoreBackup", "database", "file", "digest")
     heading = "restore {0.database} from the backup"
     undone = "run ovnswap plan restore FILE with the backup of {0.database} that this plan took earlier"
     done = "{0.database} contains the data from {0.file}"
@@ -367,6 +369,7 @@ class StageBackup(Step):
     digest: str
     node: str
     directory: str
+    stored_as = ("StageBackup", "database", "file", "digest", "node", "directory")
     heading = "copy the backup of {0.database} to {0.node}"
     undone = "delete {0.directory}/{0.staged_name} on {0.node}"
     done = "{0.directory}/{0.staged_name} exists on {0.node}"

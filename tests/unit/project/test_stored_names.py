@@ -146,6 +146,7 @@ BUILT_IN_STEPS = {name: cls for name, cls in STEP_CLASSES_BY_NAME.items() if cls
 
 def test_every_step_is_pinned() -> None:
     assert sorted(BUILT_IN_STEPS) == sorted(line.split()[0] for line in STEPS)
+    assert [name for name, cls in BUILT_IN_STEPS.items() if "stored_as" not in vars(cls)] == []
 
 
 @pytest.mark.parametrize("line", STEPS, ids=lambda line: line.split()[0])

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
 from itertools import islice
 from typing import Any
 
@@ -620,7 +619,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "bashCheck": serialize_bash_check(result.bash_check),
         "stubs": [stub.as_dict() for stub in result.subject.stubs],
         "notRun": result.not_run_reason or None,
-        "refused": [asdict(command) for command in result.refused],
+        "refused": [command.as_dict() for command in result.refused],
         "reasons": list(result.reasons),
         "waiver": {"steps": list(result.waived_steps), "accepted": not result.has_unaccepted_waiver}
         if result.waived_steps

@@ -65,6 +65,16 @@ class UnsupportedCommand:
     file: str = ""
     """The file that contains ``line``, if it is a file that the program calls."""
 
+    def as_dict(self) -> dict[str, object]:
+        """Return the form for JSON output."""
+        return {
+            "what": self.what,
+            "line": self.line,
+            "changes": self.changes,
+            "decides": self.decides,
+            "file": self.file,
+        }
+
 
 def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> str:
     """Return why kubectl with the arguments ``argv`` cannot work in the lab, or "" if it may work.
