@@ -20,7 +20,7 @@ def has_event_hook(prop: type[Invariant]) -> bool:
 
 
 def test_catalogue_lists_all_ids_in_order() -> None:
-    expected = [f"S{n}" for n in range(1, 20)] + [f"P{n}" for n in range(1, 16)] + ["L1", "L2", "L3", "M1", "M2"]
+    expected = [f"S{n}" for n in range(1, 20)] + [f"P{n}" for n in range(1, 16)] + ["L1", "L2", "L3", "L4", "M1", "M2"]
     assert [prop.id for prop in CATALOGUE] == expected
     assert all(prop.statement.endswith(".") and prop.source for prop in CATALOGUE)
 

@@ -324,6 +324,13 @@ CASES: list[tuple[str, Callable[[], list[str]], tuple[object, ...]]] = [
     ),
     ("L3", stay_joining, ("700 s", THIRD, "joining cluster")),
     ("L3", lambda: RunBuilder().at_end(with_pending_change()), ("removing",)),
+    (
+        "L4",
+        lambda: RunBuilder().at_end(
+            healthy(3).put_workload("kube-ovn-controller", replicas=0), before=healthy(3).view()
+        ),
+        ("kube-ovn-controller", "0 replicas"),
+    ),
     ("M1", write_log_with_gap, ("entry 9", 2)),
     ("M1", fail_check_cluster, ("check-cluster", "nb.db: record 7 is odd")),
     ("M2", lambda: RunBuilder(RunContext(hits=[False])).at_end(healthy(3)), ("fault",)),

@@ -113,7 +113,7 @@ def test_started_change_is_not_refused(view: ClusterView) -> None:
 @pytest.mark.parametrize("procedure", [guarded.remove, documented.remove])
 def test_edited_plan_with_name_of_built_in_procedure_is_checked(view: ClusterView, procedure) -> None:
     plan = procedure(view, OLD)
-    assert not decide(request_saved(plan), view).refusals
+    assert bool(decide(request_saved(plan), view).refusals) == (procedure is documented.remove)
     edited = decide(request_saved(replace(plan, steps=(*plan.steps, steps.DeletePods(CENTRAL)))), view)
     assert find_ids(edited, REFUSED) == {"Q-PLAN"}
     assert "Q-ROLL" not in find_ids(edited, OK)
@@ -207,8 +207,10 @@ def test_command_refuses_unsafe_procedure(command: tuple[str, ...]) -> None:
     assert "Q-PLAN" in result.output
 
 
-def test_documented_procedure_is_not_refused() -> None:
-    assert ovnswap("check", "remove", OLD, "--procedure", "documented", *SIM).exit_code == ExitCode.OK
+def test_documented_removal_can_be_read_but_is_refused() -> None:
+    arguments = "remove", OLD, "--procedure", "documented", *SIM
+    assert ovnswap("plan", *arguments).exit_code == ExitCode.OK
+    assert ovnswap("check", *arguments).exit_code == ExitCode.REFUSED
 
 
 @pytest.mark.slow

@@ -89,7 +89,7 @@ def test_assert_end_explains_stall_that_left_too_few_writes(lab) -> None:
     writes = [write for write in outcome.history.writes if write.invoked <= start][-10:]
     history = replace(outcome.history, writes=tuple(writes), started=writes[0].invoked)
     with pytest.raises(AssertionError) as raised:
-        scenario.assert_end(replace(outcome, history=history))
+        scenario.assert_end(replace(outcome, history=history), accept=["L2"])
     problem, cause, *details = str(raised.value).splitlines()
     assert re.match(r"nb acknowledged no writes for \d+ s.*, from \d:\d\d, after the start of step \d+", problem)
     assert re.match(r"caused by step \d+, roll pod", cause)

@@ -86,12 +86,12 @@ def test_restart_before_kick_is_suggested_only_if_three_voters_ran(lab, is_dead,
     assert run_until_stop(lab, *kicks, *scale_in, restart, NEVER_FINISHES) == [fix.text]
 
 
-def test_stall_with_unknown_cause_has_no_fix(lab):
+def test_stall_with_unknown_cause_has_only_general_fix(lab):
     outcome = scenario.swap(lab, guarded.remove(lab.view(), C))
     history = replace(outcome.history, writes=outcome.history.writes[:4])
     with pytest.raises(AssertionError, match="acknowledged no writes") as raised:
         scenario.assert_end(replace(outcome, history=history))
-    assert list_fixes(str(raised.value)) == []
+    assert list_fixes(str(raised.value)) == [remedies.SHORTEN_STALL.text]
 
 
 def test_confirm_end_is_not_suggested_if_procedure_has_it(lab):

@@ -224,7 +224,7 @@ def test_one_digest_accepts_every_kind_of_failure_that_summary_lists():
     offered = approve(failed)
     assert offered.approval_digest == approve(replace(gate(), regressions=("slower",))).approval_digest
     listed = format_job_summary([offered]).partition("an approval would accept:")[2].partition("approve:")[0]
-    for problem in ("P2", "P3", "P4", "sb stalls", "slower", "up to 900 s"):
+    for problem in ("P2", "P3", "P4", "L2", "slower", "up to 900 s"):
         assert problem in listed
     assert approve(failed, offered.approval_digest).verdict == PASSED
 
