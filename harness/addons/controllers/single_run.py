@@ -26,7 +26,7 @@ from harness.addons.controllers.manifests import (
     select_lab_objects,
 )
 from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube.node_access import describe_node_access
+from harness.addons.lab.kube.pod_commands import describe_unknown_command
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.lab.machine_events import MachineEvent, keeps_quorum
 from harness.addons.lab.practice import PracticeResult, is_tidiness_violation
@@ -261,7 +261,7 @@ class ControllerRun:
     """The time at which the event started."""
     switch_restarts: SwitchRestarts | None = None
     unsupported_changes: tuple[str, ...] = ()
-    """The changes that the lab did not simulate, such as a Job that can act on its node."""
+    """The changes that the lab did not simulate, such as a Job with an unknown command."""
 
 
 def select_suspect_changes(changes: Sequence[RecordedRequest]) -> list[RecordedRequest]:
@@ -302,7 +302,7 @@ class _ControllerProcesses:
         self._path = f"/lab/programs:/lab/plugins:{shlex.quote(str(controller.program.parent))}"
         self._output = stack.enter_context((lab.folder / "output").open("ab"))
         self.unsupported_objects: Sequence[str] = ()
-        self._node_workloads: Sequence[str] = ()
+        self._skipped_workloads: Sequence[str] = ()
         self.pod = ControllerPod(lab.cluster.spec.namespace)
         self._options = controller.prepare_sandbox(lab, self.pod)
         if controller.manifests is not None:
@@ -348,7 +348,7 @@ class _ControllerProcesses:
         """Return the workloads in the manifests and the controller's changes that the lab did not simulate."""
         requests = self._lab.server.call_between_requests(lambda: list(self._lab.server.unsupported_requests))
         commands = (assess_unsupported(RecordedRequest(0.0, what, ""), (), shell=False) for what in requests)
-        return (*self._node_workloads, *(command.what for command in commands if command.changes))
+        return (*self._skipped_workloads, *(command.what for command in commands if command.changes))
 
     def _install(self, path: Path) -> None:
         """Apply the manifests and derive the controller's pod from them. Raise :class:`BadInput` on failure."""
@@ -366,7 +366,7 @@ class _ControllerProcesses:
             )
             # The controller's own workload is exempt, because its program does run in the sandbox.
             others = (item for item in objects if item["metadata"]["name"] != self.pod.workload)
-            self._node_workloads = [*filter(None, map(describe_node_access, others))]
+            self._skipped_workloads = [*filter(None, map(describe_unknown_command, others))]
         file = lab.folder / "manifests.json"
         self._options += ["--ro-bind", str(file), "/lab/manifests.json"]
         for items in filter(None, batches):

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from harness.addons.lab.kube.node_access import SkippedWorkload
+from harness.addons.lab.kube.pod_commands import SkippedWorkload
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED
@@ -49,8 +49,8 @@ def describe_unsupported(command: UnsupportedCommand) -> str:
 
 def advise_without_stub(commands: Iterable[UnsupportedCommand]) -> str:
     """Return the next step for unsupported ``commands`` that a stub cannot replace."""
-    if any(has_tag(command.what, SkippedWorkload.ACTS_ON_NODE) for command in commands):
-        return "to test the pod's command, run it with ssh NODE COMMAND in a copy of the script"
+    if any(has_tag(command.what, SkippedWorkload.UNKNOWN_COMMAND) for command in commands):
+        return "to test the pod's command, run it directly in a copy of the script, or with kubectl exec or ssh"
     return "remove these lines to get a verdict on the rest, or test them on a disposable cluster"
 
 

@@ -353,10 +353,10 @@ time.sleep(1e6)
 
 @needs_sandbox
 @pytest.mark.parametrize(("command", "code"), [(["reboot"], 7), (["sleep", "60"], 0)])
-def test_controller_is_inconclusive_if_its_pod_can_act_on_node(
+def test_controller_is_inconclusive_if_its_pod_has_unknown_command(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, command: list[str], code: int
 ) -> None:
-    spec = {"hostPID": True, "containers": [{"name": "main", "image": "alpine", "command": command}]}
+    spec = {"containers": [{"name": "main", "image": "alpine", "command": command}]}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "fence"}, "spec": spec}
     text = f'ask("POST", "/api/v1/namespaces/default/pods", {pod})\ntime.sleep(1e6)\n'
     (tmp_path / "controller.py").write_text(CONTROLLER_PRELUDE + text)
@@ -366,18 +366,18 @@ def test_controller_is_inconclusive_if_its_pod_can_act_on_node(
     options = ("--jobs", "1", "--fault", "none", "--controller", f"{sys.executable} controller.py")
     result = ovnswap("gate", "events.toml:quiet", *options)
     assert result.exit_code == code, result.output
-    assert ("pod/fence can act on its node" in result.stdout) is bool(code)
+    assert ("pod/fence may change the cluster" in result.stdout) is bool(code)
 
 
 @needs_sandbox
 @needs_kubectl
-def test_privileged_workload_in_manifests_is_reported_unless_it_is_controller(
+def test_workload_in_manifests_is_reported_unless_it_is_controller(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(single_run, "SETTLE_SECONDS", 10.0)
     manifests = []
     for name in ("manager", "agent"):
-        labels, pod = {"app": name}, {"hostPID": True, "containers": [{"name": name, "image": f"example.org/{name}"}]}
+        labels, pod = {"app": name}, {"containers": [{"name": name, "image": f"example.org/{name}"}]}
         spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
         meta = {"name": name, "namespace": "kube-system"}
         manifests.append({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": meta, "spec": spec})

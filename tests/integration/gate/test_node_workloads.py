@@ -1,4 +1,4 @@
-"""Tests that a workload with access to its node makes a result inconclusive. All commands act on simulated nodes."""
+"""Tests that a workload with an unknown command makes a result inconclusive. All commands act on simulated nodes."""
 
 from __future__ import annotations
 
@@ -92,6 +92,22 @@ def test_dry_run_and_unchanged_kube_ovn_workloads_are_not_reported(tmp_path: Pat
     assert (run.code, run.refused) == (0, ()), run.output
 
 
+@in_a_sandbox
+@needs_kubectl
+@pytest.mark.parametrize("is_harmless", [False, True])
+def test_unprivileged_workload_is_reported_unless_harmless(tmp_path: Path, is_harmless: bool) -> None:
+    command = "echo checked" if is_harmless else "ovn-nbctl --db=tcp:ovn-nb:6641 ls-del join"
+    lines = [
+        "set -e",
+        f"kubectl create job tidy --image=debian -- {command}",
+        f"kubectl create cronjob nightly --schedule='0 2 * * *' --image=debian -- {command}",
+        f"kubectl create deployment keeper --image=debian -- {command}",
+        f"kubectl run once --image=debian --restart=Never -- {command}",
+    ]
+    run = run_lines(tmp_path, lines)
+    assert (run.code, list_unsupported_lines(run)) == (0, set() if is_harmless else {2, 3, 4, 5}), run.output
+
+
 def test_interpreter_reports_init_container_added_by_patch(tmp_path: Path) -> None:
     mounts = [{"name": "host-config-ovn", "mountPath": "/db"}]
     container = {"name": "wipe", "image": "alpine", "command": ["rm", "/db/ovnsb_db.db"], "volumeMounts": mounts}
@@ -143,6 +159,6 @@ def test_job_that_powers_off_node_is_inconclusive(tmp_path: Path, command: list[
     assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
     text = " ".join(result.output.split())
     assert "upkeep.sh:2" in text
-    assert "job/upkeep-job can act on its node" in text
-    assert "run it with ssh" in text
+    assert "job/upkeep-job may change the cluster" in text
+    assert "run it directly" in text
     assert "remove these lines" not in text

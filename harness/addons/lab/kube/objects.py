@@ -16,7 +16,7 @@ from harness.addons.lab.clock import LabClock
 from harness.addons.lab.kube import schemas, services
 from harness.addons.lab.kube.derived_objects import DerivedObjects
 from harness.addons.lab.kube.events import Events
-from harness.addons.lab.kube.node_access import describe_node_access
+from harness.addons.lab.kube.pod_commands import describe_unknown_command
 from harness.addons.lab.protocols import LabCluster
 
 _TIMESTAMP_FIELDS = (
@@ -243,7 +243,7 @@ class LabObjects:
     def create(self, resource: Resource, namespace: str, item: Object, manager: str = "", **how: Any) -> Object:
         item = services.allocate_addresses(self._kube, item, {}) if resource is resources.SERVICES else item
         stored = self._store.create(resource.kind, namespace, item, manager=manager, **how)
-        self._check_node_access(stored, None, **how)
+        self._check_commands(stored, None, **how)
         return self._after_change(stored, **how)
 
     def change(
@@ -254,12 +254,12 @@ class LabObjects:
             new = services.allocate_addresses(self._kube, new, self._store.get(resource.kind, namespace, name))
         previous = self._store.find(resource.kind, namespace, name)
         stored = self._store.replace(resource.kind, namespace, name, new, manager=manager, **how)
-        self._check_node_access(stored, previous, **how)
+        self._check_commands(stored, previous, **how)
         return self._after_change(stored, **how)
 
-    def _check_node_access(self, item: Object, previous: Object | None, *, dry: bool = False, **_how: Any) -> None:
-        """Report a workload that can act on its node. The write succeeds, so the client continues as in production."""
-        if not dry and (description := describe_node_access(item, previous)):
+    def _check_commands(self, item: Object, previous: Object | None, *, dry: bool = False, **_how: Any) -> None:
+        """Report a workload with an unknown command. The write succeeds, so the client continues as in production."""
+        if not dry and (description := describe_unknown_command(item, previous)):
             self.report_unsupported(description)
 
     def delete(self, resource: Resource, namespace: str, name: str, *, evicts: bool = False, **how: Any) -> Object:

@@ -35,16 +35,9 @@ _VERB_WITH_KIND_PATTERN = ("annotate", "delete", "describe", "edit", "get", "lab
 _OTHER_VERBS = (
     *("api-resources", "api-versions", "apply", "auth", "cluster-info", "config", "cordon", "cp", "create", "diff"),
     *("drain", "events", "exec", "explain", "ko", "kustomize", "logs", "plugin", "replace", "rollout", "set", "taint"),
-    *("autoscale", "completion", "expose", "top", "uncordon", "version"),
+    *("autoscale", "completion", "debug", "expose", "run", "top", "uncordon", "version"),
 )
 """Other kubectl subcommands that the lab either supports or rejects through its API server."""
-_IDLE_POD_PATTERN = re.compile(
-    r"(?!.*(?:nsenter|chroot))(?:(?!.* -- ).*|.* -- (?:(?:ba)?sh -c )?(?:sleep|tail|ping) [^;&|]*)"
-)
-"""Matches a ``kubectl run`` or ``debug`` whose pod only idles.
-
-The lab allows these, as it never runs a pod's command.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +79,7 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
         "",
         "",
     ]
-    is_idle = verb in ("run", "debug") and _IDLE_POD_PATTERN.fullmatch(" ".join(argv)) is not None
-    if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS) and not is_idle:
+    if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS):
         return f"kubectl {shlex.join(argv)}: not supported by the lab"
     if any(_is_remote_manifest(part) for part in kubectl_options.parse_kubectl_arguments(argv)):
         return f"kubectl {shlex.join(argv)}: the lab cannot download manifests"
