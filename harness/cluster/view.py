@@ -526,6 +526,7 @@ class ClusterView:
         backups: The backups that recorded runs have created, newest first.
         logs: The ovn-central logs that were read, to explain why no server responds.
         from_input: Whether the view was built from pasted output or a cluster file, so that the user can add more.
+        has_all_deployments: Whether a Deployment that is missing from ``workloads`` is known not to be a client.
         truncated_at: The file and line at which a truncated cluster file ends, or "".
         symptoms: The problems that logs and read-only commands have reported.
         evidence: The abnormal log lines and pod messages that are not known to be old.
@@ -556,6 +557,7 @@ class ClusterView:
     backups: tuple[DatabaseCopy, ...] = ()
     logs: tuple[PodLog, ...] = field(default=(), repr=False, compare=False)
     from_input: bool = field(default=False, repr=False, compare=False)
+    has_all_deployments: bool = field(default=True, repr=False, compare=False, kw_only=True)
     truncated_at: str = field(default="", repr=False, compare=False, kw_only=True)
     symptoms: tuple[Symptom, ...] = ()
     evidence: tuple[Evidence, ...] = field(default=(), repr=False, compare=False)

@@ -493,6 +493,7 @@ POSITIVE_CASES: dict[str, Callable[[], Situation]] = {
     "storage-not-asked": lambda: (without_storage_status(healthy(3)), {}),
     "client-cannot-connect": lambda: situation(healthy(3).set_env("kube-ovn-controller", "OVN_DB_IPS", THREE[11:])),
     "DRIFT": lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.3")),
+    "controller-stopped": lambda: situation(healthy(3).put_workload("kube-ovn-controller", replicas=0)),
     "unread-file": lambda: unreadable(FileState.UNREAD),
     "FILES": lambda: with_leftover_files(("ovnnb_db.hdr",)),
     "unexplained-state": lambda: situation(
@@ -616,6 +617,7 @@ SIMILAR_CASES: dict[str, tuple[Callable[[], Situation], str]] = {
         "DRIFT",
     ),
     "DRIFT": (lambda: situation(healthy(3).set_env("ovs-ovn", "OVN_DB_IPS", "172.18.0.5, 172.18.0.4,172.18.0.3")), ""),
+    "controller-stopped": (lambda: situation(healthy(3).put_workload("kube-ovn-controller", replicas=1)), ""),
     "unread-file": (lambda: unreadable(FileState.DEFERRED), ""),
     "FILES": (lambda: with_leftover_files(("ovnnb_local_config.db",)), ""),
     "unexplained-state": (

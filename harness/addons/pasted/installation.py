@@ -229,6 +229,14 @@ def _clients_are_elsewhere(facts: PastedFacts, namespace: str) -> bool:
     return (CENTRAL, True) in listed and all(name != CONTROLLER for name, _ in listed)
 
 
+def shows_all_deployments(facts: PastedFacts, namespace: str) -> bool:
+    """Return whether the input has a command that lists every Deployment of ``namespace``, with its objects."""
+    central = find_central_object(facts, namespace)
+    if central is None or not central.is_list_item:
+        return False
+    return bool(central.source.command) and _lists_all_workloads(central.source)
+
+
 def _lists_all_workloads(source: InputLocation) -> bool:
     """Return whether the command that printed ``source`` lists all objects, without a name or a selector.
 

@@ -22,6 +22,7 @@ from harness.addons.pasted.installation import (
     infer_pod_releases,
     infer_workloads,
     node_ips,
+    shows_all_deployments,
 )
 from harness.addons.pasted.interleaved_commands import InterleavedLine
 from harness.addons.pasted.kubectl_tables import NODES_COMMAND, NodeRow, PodRow, pods_command
@@ -186,6 +187,7 @@ def merge_facts(
         ),
         logs=tuple(PodLog(node, log.failures) for log, node in logs),
         from_input=True,
+        has_all_deployments=shows_all_deployments(found, where),
         symptoms=tuple(symptoms),
         evidence=evidence.current,
         certificates=evidence.certificates,

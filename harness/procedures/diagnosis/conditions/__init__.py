@@ -11,6 +11,7 @@ from harness.procedures.diagnosis.conditions import (
     access,
     client_addresses,
     client_ports,
+    controller,
     disk_space,
     installation,
     logged_faults,
@@ -101,6 +102,7 @@ CATALOGUE: tuple[Condition, ...] = (
         stale_input.detect_unrecognized_input,
         client_addresses.detect_unserved_client,
         plan_blockers.DRIFT,
+        controller.detect_stopped_controller,
     ),
     *(
         storage.detect_unqueried_storage,
