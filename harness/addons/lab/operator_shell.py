@@ -199,7 +199,8 @@ class OperatorShell(ShellHooks):
         if names[:1] == ["exec"] and names[2:3] == ["--"] and names[3:]:
             if options.keys() - {*_EXEC_OPTIONS}:
                 raise Unknown(f"kubectl {shlex.join(call.words)}: requires the real kubectl")
-            source = call.streams.read if "stdin" in options else Input()
+            # The container gets a pipe, even if kubectl reads a file.
+            source = Input(read_more=call.streams.read) if "stdin" in options else Input()
             inside = replace(call, words=names[3:], streams=replace(call.streams, read=source))
             namespace_args = ("-n", namespace) * ("namespace" in options)
             return await self._remote(inside, ("kubectl", *namespace_args, "exec", names[1], "--"), namespace, names[1])

@@ -1,6 +1,6 @@
 """The scripts with which a restore sends a transaction to a server, or puts a backup on a node.
 
-Both read their data from standard input. An exec cannot signal the end of its input, so an argument gives the length.
+They read their data from standard input. An exec cannot signal the end of its input, so an argument gives the length.
 """
 
 from __future__ import annotations
@@ -62,6 +62,18 @@ fi
 
 ovsdb-client accepts a transaction only as an argument, so a longer one is sent with Python. Kube-OVN's image contains
 Python (dist/images/Dockerfile.base). A truncated transaction is invalid JSON, so the server never applies a part of it.
+"""
+
+REPLACE_ROWS = r"""f=$(mktemp) || exit;
+trap "rm -f $f" EXIT; trap "exit 1" HUP INT TERM;
+head -c "$3" >$f || exit;
+[ "$(wc -c <$f)" -eq "$3" ] || { echo "the backup arrived truncated" >&2; exit 1; };
+ovsdb-client restore "$1" "$2" <$f
+"""
+"""A script that replaces all rows of the database ``$2`` at the socket ``$1`` with a backup of ``$3`` bytes.
+
+ovsdb-client seeks in its input, so it cannot read the pipe of ``kubectl exec``. It would also accept a backup that is
+truncated between two records.
 """
 
 STAGE = rf"""{TIMER_OPTION}cd "$1" || exit;

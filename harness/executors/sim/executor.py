@@ -30,6 +30,7 @@ from harness.executors.sim.container_runtime import SimulatedRuntime
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
 from harness.executors.sim.northd import Northd
 from harness.executors.sim.raft_events import JournalReader
+from harness.executors.sim.restored_rows import apply_restores
 from harness.executors.sim.retried_write import run_retried_write
 from harness.executors.sim.size_model import SizeModel
 from harness.tape import Tape
@@ -185,7 +186,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
     def rows(self, database: Database, node: str) -> frozenset[str] | None:
         server = self._machine(node).server(database)
         rows = server.rows() if server is not None and not server.paused else None
-        return frozenset(rows) if rows is not None else None
+        return frozenset(apply_restores(rows)) if rows is not None else None
 
     def copies(self, database: Database) -> Iterator[frozenset[str]]:
         """Yield the rows of every file of ``database`` on every machine, including renamed files."""

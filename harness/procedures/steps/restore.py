@@ -20,7 +20,7 @@ from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES
 from harness.cluster.backup_sources import select_sources
 from harness.cluster.backups.compression import FORMAT_SUFFIXES, decompress, detect_compression
 from harness.cluster.backups.copy_scripts import as_one_line
-from harness.cluster.backups.restore_scripts import NOT_SENT, STAGE
+from harness.cluster.backups.restore_scripts import NOT_SENT, REPLACE_ROWS, STAGE
 from harness.cluster.backups.row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
@@ -236,7 +236,8 @@ class RestoreBackup(Step):
         restore = command_lines.in_pod(view, command_lines.find_leader_pod_name(view, self.database), "")
         restore = restore.replace("kubectl exec", "kubectl exec -i", 1).rstrip()
         _, plain = _build_decompression(self.file)
-        return (f"{restore} ovsdb-client restore {socket} {self.database.schema} <{plain}",)
+        arguments = f'{socket} {self.database.schema} "$(wc -c <{plain})"'
+        return (f"{restore} sh -c {word(as_one_line(REPLACE_ROWS))} sh {arguments} <{plain}",)
 
     def blocked(self, view: ClusterView) -> Problem | None:
         return Problem(f"{self.database} has no leader") if view.leader(self.database) is None else None

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.nodes._restored_rows import apply_restores
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
+from harness.executors.sim.restored_rows import apply_restores
 from tests.support.truth.printed_commands import (
     CENTRAL,
     YES,

@@ -32,7 +32,9 @@ PLACES = ("operator", "node", "container")
 UNKNOWN = "--no-such-option"
 GNU = "--help --version"
 NB_SOCKET = "-t /var/run/ovn/ovnnb_db.ctl"
-SET_OPTION = shlex.quote('["OVN_Northbound",{"op":"mutate","mutations":[["options","insert",["map",[["a","b"]]]]]}]')
+SET_OPTION = shlex.quote(
+    '["OVN_Northbound",{"op":"mutate","table":"NB_Global","mutations":[["external_ids","insert",["map",[["a","b"]]]]]}]'
+)
 
 
 class Sample(NamedTuple):

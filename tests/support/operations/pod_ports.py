@@ -11,9 +11,9 @@ import json
 from abc import ABC, abstractmethod
 from uuid import UUID
 
-from harness.addons.lab.nodes._restored_rows import apply_restores
 from harness.cluster import Database
 from harness.executor import Reply
+from harness.executors.sim.restored_rows import apply_restores
 from tests.support.kept_rows.servers import call
 
 NB = Database.NB

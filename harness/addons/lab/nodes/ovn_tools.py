@@ -20,7 +20,6 @@ from fake_raft.profile import Profile
 from fake_raft.startup import replay
 from fake_raft.state import State
 from fake_raft.status import CommandReply
-from harness.addons.lab.nodes._restored_rows import apply_restores, describe_restore
 from harness.addons.lab.nodes.show_log import show_log
 from harness.addons.lab.protocols import Sleep
 from harness.addons.lab.shell.filesystem import (
@@ -37,6 +36,7 @@ from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unkn
 from harness.addons.lab.shell.options import parse_options
 from harness.cluster import DATABASES, Database, northd_lock, northd_probe, raft_status
 from harness.cluster.addresses import host_of
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION
 from harness.cluster.backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster.backups.row_difference import TRANSACTION_COMMENT
 from harness.cluster.client_ports.probes import TIMED_OUT
@@ -44,6 +44,8 @@ from harness.cluster.ports.router_ports import SELECT_ROUTER_PORTS
 from harness.cluster.ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
+from harness.executors.sim.restored_rows import apply_restores, describe_replacement, describe_restore
+from harness.runner.write_probe import PROBE_KEY
 
 RESPONSE_POLL_INTERVAL = 0.1
 """The polling interval while waiting for a response, in simulated seconds."""
@@ -58,6 +60,9 @@ CLUSTER_STATE_RESET_ARGUMENTS = ["-t", "ovn-controller", "sb-cluster-state-reset
 
 The lab runs no ovn-controller and ignores them.
 """
+
+MAC_PREFIX = "02:5a:00"
+"""The option with which ovn-northd identifies the simulated installation."""
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
@@ -91,9 +96,42 @@ def _parse_ctl_arguments(call: ProgramCall, known: str, *, ignored: str) -> tupl
     return options, commands[0]
 
 
-def _find_probe_column(transaction: str) -> str:
-    """Return the map column of NB_Global or SB_Global that ``transaction`` uses, or "" if it uses another column."""
-    return next((column for column in (EXTERNAL_IDS.strip(), "options") if f'"{column}"' in transaction), "")
+def _find_local_database(remote: str) -> Database | None:
+    """Return the database whose local server listens on ``remote``, or None for any other address."""
+    name = posixpath.basename(remote) if remote.startswith("unix:") else ""
+    return next((db for db in DATABASES if name == f"ovn{db}_db.sock"), None)
+
+
+def _find_probe_column(database: Database, operation: dict[str, Any]) -> str:
+    """Return the map column of NB_Global or SB_Global that ``operation`` uses, or "" if the lab cannot simulate it."""
+    if operation["table"] != f"{database.value.upper()}_Global" or operation["op"] not in ("select", "mutate", "wait"):
+        return ""
+    columns = (EXTERNAL_IDS.strip(), "options")
+    for column, _, (_, entries) in operation.get("mutations", ()):
+        keys = {entry[0] if isinstance(entry, list) else entry for entry in entries}
+        # Any other option changes the behavior of ovn-northd.
+        if column not in columns or (column == "options" and keys != {PROBE_KEY}):
+            return ""
+    return next((column for column in columns if f'"{column}"' in json.dumps(operation)), "")
+
+
+def build_backup(database: Database, rows: tuple[str, ...]) -> bytes:
+    """Return a standalone file of ``database`` that contains ``rows``."""
+    return to_standalone(Disk(Header(database.schema, "", "", None, data=rows)))
+
+
+def _find_restore_error(content: bytes, database: Database) -> str:
+    """Return the error with which ``ovsdb-client restore`` rejects the file ``content``, or ""."""
+    if not content:
+        return "ovsdb error: /dev/stdin: cannot identify file type"
+    if as_disk(content) is not None:
+        return "ovsdb error: /dev/stdin: cannot apply this operation to clustered database file"
+    backup = parse_standalone(content)
+    if backup is None:
+        return "ovsdb error: /dev/stdin: unexpected file format"
+    if backup.header.name != database.schema:
+        return f"the backup schema {backup.header.name} differs from the database schema {database.schema}"
+    return ""
 
 
 def _is_restore(transaction: str) -> bool:
@@ -172,11 +210,7 @@ class OvnTools:
         return 0
 
     async def _run_ovsdb_client(self, call: ProgramCall) -> int:
-        """Run ``backup`` or ``restore SOCKET SCHEMA``, ``list-dbs ADDRESS``, or the write probe's ``transact``.
-
-        The simulated databases have no tables, so a write appends a row that describes it and never deletes rows.
-        The simulated ovn-northd copies that row to sb.
-        """
+        """Run ``backup`` or ``restore`` on a local socket, ``list-dbs ADDRESS``, or ovnswap's own ``transact``."""
         options, args = parse_options(
             call.name, call.words, "timeout|t=", ignored=f"no-leader-only force {_CLIENT_OPTIONS}"
         )
@@ -186,53 +220,74 @@ class OvnTools:
             return await self._list_databases(call, args[1], float(options.get("timeout") or _MAX_WAIT))
         if _is_switch_query(args) and self._machine.server(Database.NB) is not None:
             return call.write_lines(['[{"rows":[]}]'])
-        schema, operation = args[2:] if args[:1] in (["backup"], ["restore"]) else [], None
-        column, row = "", "restored"
+        verb, remote, *operands = [*args, "", ""][: max(len(args), 2)]
+        database, timeout = _find_local_database(remote), float(options.get("timeout") or 10)
+        if database is not None and verb == "backup" and operands in ([], [database.schema]):
+            return await self._print_backup(call, database, remote, timeout)
+        if database is not None and verb == "restore" and operands in ([], [database.schema]):
+            return await self._restore(call, database, remote, timeout)
+        row, column, operation = "", "", dict[str, Any]()
         with suppress(ValueError, LookupError, TypeError):
-            if args[0] == "transact" and _is_restore(args[2]):
-                schema, row = json.loads(args[2])[:1], describe_restore(args[2])
-            elif args[0] == "transact":
-                name, operation = json.loads(args[2])
-                is_supported = operation["op"] in ("select", "mutate", "wait")
-                schema = [name] if is_supported and (column := _find_probe_column(args[2])) else []
-        database = next((db for db in DATABASES if schema == [db.schema]), None)
-        if database is None:
+            schema, *operations = json.loads(operands[0])
+            if database is not None and verb == "transact" and schema == database.schema:
+                if _is_restore(operands[0]):
+                    row = describe_restore(operands[0])
+                else:
+                    (operation,) = operations
+                    column = _find_probe_column(database, operation)
+        if database is None or not (row or column):
             raise Unknown(
-                f"ovsdb-client {' '.join(call.words)}: the lab supports only backup, restore and transactions on "
-                "external_ids or options"
+                f"ovsdb-client {' '.join(call.words)}: the lab supports only backup, restore and transactions on the "
+                "external_ids of NB_Global or SB_Global, through the local server's socket"
             )
-        if args[0] == "backup":
-            return await self._print_backup(call, database, args[1], float(options.get("timeout") or 10))
-        await call.streams.read()
         server = self._machine.server(database)
         if server is None:
-            return call.fail(f'failed to connect to "{args[1]}" (No such file or directory)')
-        if operation is not None and operation["op"] == "wait":
-            return await self._wait_for_entry(call, server, operation, float(options.get("timeout") or 10))
-        if operation is not None:
-            inserted = [
-                pair for _, verb, (_, pairs) in operation.get("mutations", ()) if verb == "insert" for pair in pairs
-            ]
-            row = f"{column} {json.dumps(inserted)}" if inserted else ""
-        if row:  # Wait until the row is committed.
-            results: list[bool | None] = []
-            server.execute(row, done := results.append)
-            remaining = float(options.get("timeout") or 10)
-            while not results and remaining > 0:
-                await self._sleep(RESPONSE_POLL_INTERVAL)
-                remaining -= RESPONSE_POLL_INTERVAL
-            if not results:
-                server.disconnect_client(done)
-                return TIMEOUT_EXIT_CODE
-            if not results[0]:
-                return call.fail("the server has exited")
-        if operation is not None:
-            values = [entry.partition(" ")[2] for entry in server.rows() or () if entry.startswith(f"{column} ")]
+            return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
+        if row:
+            return await self._commit(call, server, row, timeout) or call.write_lines(["[{}]"])
+        return await self._run_probe_operation(call, server, operation, column=column, timeout=timeout)
+
+    async def _run_probe_operation(
+        self, call: ProgramCall, server: Process, operation: dict[str, Any], *, column: str, timeout: float
+    ) -> int:
+        """Read or write a map column. The simulated databases have no tables, so a write appends a row for it."""
+        if operation["op"] == "wait":
+            return await self._wait_for_entry(call, server, operation, timeout)
+        if operation["op"] == "select":
+            rows = apply_restores(server.rows() or ())
+            values = [row.partition(" ")[2] for row in rows if row.startswith(f"{column} ")]
             selected = {"rows": [{column: ["map", json.loads((values or ["[]"])[-1])]}]}
-            call.write(json.dumps([selected if operation["op"] == "select" else {"count": 1}]) + "\n")
-        elif args[0] == "transact":
-            call.write("[{}]\n")
-        return 0
+            return call.write_lines([json.dumps([selected])])
+        inserted = [pair for _, verb, (_, pairs) in operation["mutations"] if verb == "insert" for pair in pairs]
+        if inserted and (code := await self._commit(call, server, f"{column} {json.dumps(inserted)}", timeout)):
+            return code
+        return call.write_lines([json.dumps([{"count": 1}])])
+
+    async def _restore(self, call: ProgramCall, database: Database, remote: str, timeout: float) -> int:
+        """Replace all rows with those of the backup on standard input."""
+        content = await call.streams.read()
+        server = self._machine.server(database)
+        if server is None:
+            return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
+        if content and not call.is_input_seekable:
+            return call.fail("I/O error: /dev/stdin: seek failed (Illegal seek)")
+        if error := _find_restore_error(content, database):
+            return call.fail(error)
+        backup = parse_standalone(content)
+        assert backup is not None, "the file has just been validated"
+        return await self._commit(call, server, describe_replacement(backup.header.data, self._cluster.now()), timeout)
+
+    async def _commit(self, call: ProgramCall, server: Process, row: str, timeout: float) -> int:
+        """Append ``row``, wait until it is committed, and return the exit code."""
+        results: list[bool | None] = []
+        server.execute(row, done := results.append)
+        while not results and timeout > 0:
+            await self._sleep(RESPONSE_POLL_INTERVAL)
+            timeout -= RESPONSE_POLL_INTERVAL
+        if not results:
+            server.disconnect_client(done)
+            return TIMEOUT_EXIT_CODE
+        return 0 if results[0] else call.fail("the server has exited")
 
     async def _list_databases(self, call: ProgramCall, remote: str, timeout: float) -> int:
         """Connect to a member's client port. The lab does not simulate TLS, so ``ssl:`` is the same as ``tcp:``."""
@@ -280,8 +335,6 @@ class OvnTools:
 
     async def _print_backup(self, call: ProgramCall, database: Database, remote: str, timeout: float) -> int:
         """Print the rows that the server has committed, as a standalone database."""
-        if not remote.startswith("unix:"):
-            raise Unknown(f"ovsdb-client backup {remote}: the lab supports only the local server's socket")
         server = self._machine.server(database)
         if server is not None and server.paused:
             await self._sleep(timeout)
@@ -296,7 +349,7 @@ class OvnTools:
             await self._sleep(min(seconds, timeout))
             if seconds > timeout:
                 return TIMEOUT_EXIT_CODE
-        call.streams.out(to_standalone(Disk(Header(database.schema, "", "", None, data=apply_restores(rows)))))
+        call.streams.out(build_backup(database, apply_restores(rows)))
         return 0
 
     # -- ovn-appctl -----------------------------------------------------------------------------------------------
@@ -421,6 +474,8 @@ class OvnTools:
             call.write(f'read-write role="" ptcp:{database.client_port}:[::]\n' if args[0][4] == "c" else "")
         elif database is Database.NB and args == ["get", *northd_probe.OPTION.split()]:
             call.write(f'"{northd_probe.DEFAULT_INTERVAL_MS}"\n')
+        elif args == ["get", f"{database.value.upper()}_Global", ".", f"options:{INSTALLATION_ID_OPTION}"]:
+            call.write(f'"{MAC_PREFIX}"\n')
         elif args == ["show"] and database is Database.NB:
             call.write("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
             call.write(f"router {uid('router')} (ovn-cluster)\n")

@@ -146,12 +146,12 @@ async def _run_detached_server(host: ProcessMachine, call: ProgramCall) -> int:
 
 
 def _start_program(
-    host: ProcessMachine, call: ProgramCall, stdin_data: bytes = b""
+    host: ProcessMachine, call: ProgramCall, stdin_data: bytes | None = b""
 ) -> tuple[subprocess.Popen[bytes], dict[str, str]]:
     """Start the real program, with container paths translated to host paths.
 
     Return the process and a mapping from host paths to container paths. The standard input ``stdin_data`` is passed as
-    a file, because ``ovsdb-client restore`` needs to seek in it.
+    a file. If it is None, the process reads from a pipe.
     """
     files, path_map = call.shell.files, dict[str, str]()
 
@@ -179,10 +179,11 @@ def _start_program(
         if files.is_folder(folder):
             to_host_path(folder)
     with tempfile.TemporaryFile() as stdin:
-        stdin.write(stdin_data)
+        stdin.write(stdin_data or b"")
         stdin.seek(0)
         pipe, cwd = subprocess.PIPE, Path(to_host_path(files.cwd))
-        return host.start(argv, variables, stdin=stdin, stdout=pipe, stderr=pipe, directory=cwd), path_map
+        source = pipe if stdin_data is None else stdin
+        return host.start(argv, variables, stdin=source, stdout=pipe, stderr=pipe, directory=cwd), path_map
 
 
 async def _run_program(host: ProcessMachine, call: ProgramCall) -> int:
@@ -190,9 +191,11 @@ async def _run_program(host: ProcessMachine, call: ProgramCall) -> int:
     if call.words == CLUSTER_STATE_RESET_ARGUMENTS:
         return 0
     stdin_data = await call.streams.read() if "restore" in call.words else b""  # Only restore reads standard input.
-    process, path_map = _start_program(host, call, stdin_data)
+    # ovsdb-client cannot restore from a pipe, so the lab must not turn a pipe into a file.
+    is_piped = bool(stdin_data) and not call.is_input_seekable
+    process, path_map = _start_program(host, call, None if is_piped else stdin_data)
     try:
-        out, err = await asyncio.to_thread(process.communicate)
+        out, err = await asyncio.to_thread(process.communicate, stdin_data if is_piped else None)
     finally:  # Do not leave the process running if the client disconnects.
         process.kill()
     for host_path in sorted(path_map, key=len, reverse=True):

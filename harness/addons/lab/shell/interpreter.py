@@ -89,11 +89,12 @@ async def read_nothing(_enough: int = 0) -> bytes:
 class Input:
     """A standard input that returns the buffer ``left`` first, and then reads from ``read_more``.
 
-    The ``read`` builtin puts unconsumed input back into ``left``.
+    The ``read`` builtin puts unconsumed input back into ``left``. ``is_file`` is false for a pipe, which cannot seek.
     """
 
     left: bytes = b""
     read_more: Callable[..., Awaitable[bytes]] = read_nothing
+    is_file: bool = False
 
     async def __call__(self, enough: int = 0) -> bytes:
         buffered, self.left = self.left, b""
@@ -108,6 +109,10 @@ class ProgramCall:
     words: list[str]
     streams: Streams
     shell: Shell
+
+    @property
+    def is_input_seekable(self) -> bool:
+        return isinstance(self.streams.read, Input) and self.streams.read.is_file
 
     def write(self, text: str) -> None:
         self.streams.out(text.encode())
@@ -608,7 +613,9 @@ class Shell:
         target = await expander.text(targets[0]) if targets else "/dev/null"
         number = bash_grammar.node_source(parts["file_descriptor"]) if "file_descriptor" in parts else "1"
         if operator == "<":
-            return replace(streams, read=Input(b"" if target == "/dev/null" else as_bytes(self.files.read(target))))
+            content = b"" if target == "/dev/null" else as_bytes(self.files.read(target))
+            is_pipe = any(part.type == "process_substitution" for part in targets)
+            return replace(streams, read=Input(content, is_file=not is_pipe))
         if operator == ">&" or target in ("/dev/stderr", "/dev/stdout", "/dev/tty"):
             writer = streams.out if target in ("1", "/dev/stdout") else streams.err
         elif target == "/dev/null":

@@ -133,8 +133,8 @@ def test_restore_commands_of_kube_backend_work(inside: CentralShell) -> None:
     restore_commands = (
         f"head -c 9999 >/etc/ovn/copy/b.gz; gunzip /etc/ovn/copy/b.gz; {client} </etc/ovn/copy/b; echo $?"
     )
-    assert inside.sh(f"{space_check}; echo rows | gzip -c | ({restore_commands}); rm -r /etc/ovn/copy").out == "0\n"
-    assert "restored" in (inside.cluster.rows(Database.NB, inside.node) or ())
+    backup = "ovsdb-client backup unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound"
+    assert inside.sh(f"{space_check}; {backup} | gzip -c | ({restore_commands}); rm -r /etc/ovn/copy").out == "0\n"
 
 
 def test_unsupported_command_fails_and_is_recorded(inside: CentralShell) -> None:

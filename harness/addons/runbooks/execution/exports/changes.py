@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 
 from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
 from harness.cluster import DATABASES, ClusterView
@@ -87,6 +88,8 @@ def describe_remote_command(name: str, words: Sequence[str], place: Sequence[str
     for database in DATABASES:
         if name.endswith("-appctl") and f"cluster/kick {database.schema} " in text:
             return "kick", (database, node, words[-1])
+        if name == "ovsdb-client" and "restore" in words and database.schema in words:
+            return "restore", (database, node, Path("/dev/stdin"))
         # A transfer has no effect on a follower, and printed commands send it without knowing the leader.
         is_leader = any(leader == node for leader, _ in view.leaders(database))
         if name.endswith("-appctl") and is_leader and re.search(rf"{database}_db\.ctl .*transfer-leadership", text):

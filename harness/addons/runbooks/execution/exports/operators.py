@@ -16,7 +16,7 @@ from harness.addons.runbooks.execution.exports.shell import ExportShell
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.steps import RollNextPod, RunCommand, Step
+from harness.procedures.steps import RestoreBackup, RollNextPod, RunCommand, Step
 from harness.runner import Progress
 from harness.runner.runner import ProgressCallback
 from harness.runner.session import AttemptResult, ObservedExecutor, OperatorDied
@@ -31,6 +31,7 @@ _NEXT_POD = "<POD THAT GOES NEXT>"
 """A placeholder in the runbooks of the first release."""
 _NODE_NAME = "[a-z0-9.-]*[a-z0-9]"
 _NODE_PROMPT = re.compile(rf"(?m)^On ({_NODE_NAME}),(?: [^:\n]*,)? run: +(.+)$")
+_CLUSTER_PROMPT = re.compile(r"if \[ .*; else echo wrong cluster; fi")
 _NEW_PLAN_ADVICE = re.compile(r"STOPPED at step \d+\. Run ovnswap status")
 _STOP_LINE = re.compile(r"(?m)^(?:STOP|NOT DONE): (.*)")
 _QUERY = re.compile(r"kubectl (?:get|ko|exec|wait)|\w+=\$\(|for \w+ in ")
@@ -73,8 +74,15 @@ class _Operator(ABC):
 
     def __init__(self, lab: SimulatedExecutor, name: str, preamble: str, sections: Sequence[Section]) -> None:
         self._lab, self._name, self._preamble, self._sections = lab, name, preamble, sections
-        self._shell = ExportShell(lab)
+        self._shell = self._open_shell()
         self._number, self._line = 1, 1
+
+    def _open_shell(self) -> ExportShell:
+        shell = ExportShell(self._lab)
+        for section in self._sections:
+            if isinstance(section.step, RestoreBackup):
+                shell.provide_backup(section.step.database, section.step.file)
+        return shell
 
     def attempt(self, session: ObservedExecutor, watch: ProgressCallback, pace: float) -> AttemptResult:
         """Execute the text, and report each step to ``watch`` as the runner does."""
@@ -112,6 +120,9 @@ class _Operator(ABC):
             if isinstance(section.step, RunCommand):  # The lab records the call instead of executing its text.
                 section.step.act(self._session, self._lab.view())
             self._run_section(section)
+            # The text asks the operator to check the restored data, which a cluster view does not show.
+            if isinstance(section.step, RestoreBackup) and self._shell.restore_error:
+                raise StepFailed(f"{section.step.database} was not restored: {self._shell.restore_error}")
             self._report("done")
             if pace and self._number < len(self._sections):
                 self._session.sleep(pace)
@@ -172,7 +183,7 @@ class ScriptOperator(_Operator):
 
     def _start(self) -> None:
         self._attempts += 1
-        self._shell = ExportShell(self._lab)
+        self._shell = self._open_shell()
         self._shell.attach(self._session)
         self._shell.on_prompt = self._answer_prompt
         self._shell.shell.name, self._shell.shell.parameters = self._name, [str(self._number)]
@@ -195,9 +206,12 @@ class ScriptOperator(_Operator):
         raise StepFailed(f"{self._name} exited: {reason}")
 
     def _answer_prompt(self) -> None:
-        for node, command in _NODE_PROMPT.findall(self._take_output()):
+        prompt = self._take_output()
+        for node, command in _NODE_PROMPT.findall(prompt):
             self._shell.run(_on_node(node, command))  # The operator skips a node that is down, as ovnswap apply does.
         section = self._sections[self._number - 1]
+        if isinstance(section.step, RestoreBackup) and (printed := _CLUSTER_PROMPT.search(prompt)):
+            self._shell.run(f"({printed[0]})")  # The operator uses another terminal.
         if section.has_done_when and self._line == section.commands[-1].line:  # An earlier line is a phase's prompt.
             self._await_done_when(section.step)
 
@@ -217,7 +231,9 @@ class RunbookOperator(_Operator):
         pods = _list_central_pods(self._lab.view())
         for command in section.commands:
             self._line = command.line
-            if "only if" in command.condition.lower() and section.step.pending(self._lab.view()) is None:
+            # The condition of a restore only asks for consent, which the operator gives.
+            is_conditional = "only if" in command.condition.lower() and not isinstance(section.step, RestoreBackup)
+            if is_conditional and section.step.pending(self._lab.view()) is None:
                 continue
             self._session.sleep(_TYPING_SECONDS)
             self._enter(command, section.step)

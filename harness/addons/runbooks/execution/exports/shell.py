@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import posixpath
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -12,11 +13,12 @@ from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import ScriptClock
 from harness.addons.lab.kubectl import format_objects
+from harness.addons.lab.nodes.ovn_tools import MAC_PREFIX, build_backup
 from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
 from harness.addons.lab.shell.interpreter import WORK_BUDGET, Input, ProgramCall, ShellProgram, Streams, Unknown
 from harness.addons.lab.shell.shell_builtins import true
 from harness.addons.runbooks.execution.exports import changes
-from harness.cluster import run_record
+from harness.cluster import Database, run_record
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
@@ -28,7 +30,7 @@ _POLL_SECONDS = 2.0
 _BUDGET_SECONDS = 120.0
 """The simulated seconds after which the interpreter's work budget is renewed."""
 _CONFIRMATION = b"go\n"
-_CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "mv", "rm")
+_CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovsdb-client", "mv", "rm")
 
 
 class _SessionClock(ScriptClock):
@@ -53,6 +55,22 @@ class _SessionClock(ScriptClock):
                 self.session.wait(lambda: True, _POLL_SECONDS, "one poll")
 
 
+async def _query_backup(call: ProgramCall) -> int:
+    """Emulate the ``ovsdb-tool query`` that prints the installation ID of a backup."""
+    match call.words:
+        case ["query", file, query] if '"op":"select"' in query and '"columns":["options"]' in query:
+            call.shell.files.read(file)
+            return call.write_lines([json.dumps([{"rows": [{"options": ["map", [["mac_prefix", MAC_PREFIX]]]}]}])])
+    raise Unknown(f"ovsdb-tool {' '.join(call.words)}: not supported by the lab")
+
+
+async def _copy_uncompressed(call: ProgramCall) -> int:
+    """Emulate ``gzip -dcf`` and ``xz -dcf``, which copy a file that is not compressed."""
+    if call.words[:1] != ["-dcf"]:
+        raise Unknown(f"{call.name} {' '.join(call.words)}: not supported by the lab")
+    return await call.shell.call(["cat", *call.words[1:]], call.streams)
+
+
 class ExportShell(OperatorShell):
     """An operator's terminal. ``output`` has its text, and ``on_prompt`` is called before a prompt is confirmed.
 
@@ -68,8 +86,20 @@ class ExportShell(OperatorShell):
         self._files.write("/dev/tty", _CONFIRMATION)
         # The terminal has no pasted input for dd to discard.
         self.shell.programs = {**self.shell.programs, **dict.fromkeys(("stty", "dd", "uname"), true)}
+        self.restore_error = "the command did not run"
+        """The reason why no ``ovsdb-client restore`` has succeeded, or "" if one has."""
         self._is_in_change = False
         self._budget_renewed_at = cluster.now()
+
+    def provide_backup(self, database: Database, file: str) -> None:
+        """Put a simulated backup at the path ``file``, and add the local programs with which a restore reads it.
+
+        The simulator has no tables, so the backup has no rows. Its size then does not matter, and it is not compressed.
+        """
+        self._files.make_folder(posixpath.dirname(file))
+        self._files.write(file, build_backup(database, ()))
+        local = {"ovsdb-tool": _query_backup, "gzip": _copy_uncompressed, "xz": _copy_uncompressed}
+        self.shell.programs = {**self.shell.programs, **local}
 
     def attach(self, session: ObservedExecutor) -> None:
         self._session_clock.session = session
@@ -110,6 +140,8 @@ class ExportShell(OperatorShell):
 
         def apply() -> Reply:
             codes.append(run_to_completion(run_buffered()))
+            if change[0] == "restore":
+                self.restore_error = (err.decode(errors="replace").strip() or "it timed out") if codes[0] else ""
             return Reply(codes[0], out.decode(errors="replace"))
 
         self._is_in_change = True
