@@ -39,6 +39,7 @@ from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.explanation import Explanation, StepReference
+from harness.errors import BadInput
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
@@ -64,6 +65,8 @@ def gate_plan(
 
     The text of an export is executed. If the lab cannot do that, only its steps are tested, and it cannot pass.
     """
+    if subject.verb == PlanVerb.RESTORE:
+        raise BadInput("the gate cannot evaluate a restore", todo=f"run ovnswap rehearse {subject.file} instead")
     try:
         result = _gate_plan(subject, settings, on_progress, baseline)
     except UnsupportedExport as error:

@@ -21,9 +21,9 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.backups.copy_scripts import as_one_line
 from harness.cluster.backups.restore_scripts import REPLACE_ROWS
 from harness.cluster.spec import ClusterSpec
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 from tests.support.backups import create_backup
-from tests.support.cli import ovnswap
+from tests.support.cli import error_of, ovnswap
 
 SOCKET = "unix:/var/run/ovn/ovnnb_db.sock"
 BACKUP, RESTORE = f"ovsdb-client backup {SOCKET}", f"ovsdb-client restore {SOCKET}"
@@ -52,9 +52,8 @@ class Member:
         return asyncio.run(self.containers.run(shell, ["sh", "-c", text], streams)), output.decode()
 
     def set_mark(self, value: str) -> None:
-        mutations = (
-            f'[["external_ids","delete",["set",["mark"]]],["external_ids","insert",["map",[["mark","{value}"]]]]]'
-        )
+        insertion = f'["external_ids","insert",["map",[["mark","{value}"]]]]'
+        mutations = f'[["external_ids","delete",["set",["mark"]]],{insertion}]'
         assert self.transact(f'"op":"mutate","mutations":{mutations}')[0] == 0
 
     def read_mark(self) -> str:
@@ -152,3 +151,11 @@ def test_exported_restore_passes_only_if_it_reads_file(
         result = ovnswap("rehearse", str(export), "--no-faults")
         assert result.exit_code == code, result.output
         assert "is not executed" not in result.output
+        assert ("Illegal seek" in result.output) is (script == from_pipe)
+
+
+@pytest.mark.usefixtures("real_ovsdb")
+def test_gate_refers_exported_restore_to_rehearse(tmp_path: Path) -> None:
+    export = tmp_path / "plan.sh"
+    export.write_text(ovnswap("plan", "restore", str(create_backup(tmp_path / "saved")), "-o", "sh").stdout)
+    assert "ovnswap rehearse" in error_of(ovnswap("gate", str(export)), BadInput).todo
