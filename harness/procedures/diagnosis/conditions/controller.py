@@ -24,19 +24,23 @@ def detect_stopped_controller(view: ClusterView, files: Files) -> Iterator[Check
     if controller is None:
         if _is_deleted(view):
             seen = f"deployment/{CONTROLLER} not found among the clients of {CENTRAL}"
-            yield Observation(seen, _EFFECT, "re-create it with the installer of Kube-OVN, using the current members")
+            todo = "re-create it with the installer of Kube-OVN, using the current members"
+            evidence = (f"workloads: {', '.join(workload.ref for workload in view.workloads)}",)
+            yield Observation(seen, _EFFECT, todo, (), evidence)
         return
+    evidence = (f"{controller.ref}: {controller.ready} of {controller.replicas} replicas are Ready",)
     # Without a Deployment in the input, the replica count is only known if a table has replaced the assumed one.
     is_count_known = view.knows(Fact.CLIENTS) or controller.replicas != controller.current
     if controller.replicas == 0 and is_count_known:
         # Kube-OVN's installers run one replica for each member.
         scale = f"kubectl scale {controller.ref} -n {namespace} --replicas={max(len(view.node_ips), 1)}"
         todo = "scale it up, unless a maintenance that is still running has stopped it"
-        yield Observation(f"{controller.ref} is scaled to 0", _EFFECT, todo, (scale,))
+        yield Observation(f"{controller.ref} is scaled to 0", _EFFECT, todo, (scale,), evidence)
     elif _has_no_ready_pod(controller) and all(view.leader(database) for database in DATABASES):
         # The controller cannot start without both leaders, so an outage is reported only by its own finding.
         describe = f"kubectl describe pod -n {namespace} -l app={word(controller.app)}"
-        yield Observation(f"{controller.ref} has no Ready pod", _EFFECT, "check why its pods do not start", (describe,))
+        todo = "check why its pods do not start"
+        yield Observation(f"{controller.ref} has no Ready pod", _EFFECT, todo, (describe,), evidence)
 
 
 def _is_deleted(view: ClusterView) -> bool:
