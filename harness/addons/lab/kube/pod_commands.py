@@ -55,7 +55,7 @@ def describe_unknown_command(item: Object, previous: Object | None = None) -> st
         if (container, command) not in known:
             return tag(
                 f"{item['kind'].lower()}/{item['metadata']['name']} may change the cluster, but the lab does not run "
-                f"pod commands (container {container}: {command[:80]})",
+                f"pod commands (container {container}: {command[:80]}); to test the command, run it directly",
                 SkippedWorkload.UNKNOWN_COMMAND,
             )
     return ""
