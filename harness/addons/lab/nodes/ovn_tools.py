@@ -36,7 +36,6 @@ from harness.addons.lab.shell.interpreter import ProgramCall, ShellProgram, Unkn
 from harness.addons.lab.shell.options import parse_options
 from harness.cluster import DATABASES, Database, northd_lock, northd_probe, raft_status
 from harness.cluster.addresses import host_of
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION
 from harness.cluster.backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster.backups.row_difference import TRANSACTION_COMMENT
 from harness.cluster.client_ports.probes import TIMED_OUT
@@ -60,9 +59,6 @@ CLUSTER_STATE_RESET_ARGUMENTS = ["-t", "ovn-controller", "sb-cluster-state-reset
 
 The lab runs no ovn-controller and ignores them.
 """
-
-MAC_PREFIX = "02:5a:00"
-"""The option with which ovn-northd identifies the simulated installation."""
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
@@ -474,8 +470,6 @@ class OvnTools:
             call.write(f'read-write role="" ptcp:{database.client_port}:[::]\n' if args[0][4] == "c" else "")
         elif database is Database.NB and args == ["get", *northd_probe.OPTION.split()]:
             call.write(f'"{northd_probe.DEFAULT_INTERVAL_MS}"\n')
-        elif args == ["get", f"{database.value.upper()}_Global", ".", f"options:{INSTALLATION_ID_OPTION}"]:
-            call.write(f'"{MAC_PREFIX}"\n')
         elif args == ["show"] and database is Database.NB:
             call.write("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
             call.write(f"router {uid('router')} (ovn-cluster)\n")

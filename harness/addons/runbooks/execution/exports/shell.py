@@ -13,12 +13,13 @@ from harness.addons.cmdline.kubectl_options import parse_kubectl_arguments
 from harness.addons.lab.change_log import ChangeLog
 from harness.addons.lab.clock import ScriptClock
 from harness.addons.lab.kubectl import format_objects
-from harness.addons.lab.nodes.ovn_tools import MAC_PREFIX, build_backup
+from harness.addons.lab.nodes.ovn_tools import build_backup
 from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
 from harness.addons.lab.shell.interpreter import WORK_BUDGET, Input, ProgramCall, ShellProgram, Streams, Unknown
 from harness.addons.lab.shell.shell_builtins import true
 from harness.addons.runbooks.execution.exports import changes
 from harness.cluster import Database, run_record
+from harness.cluster.backup_file import INSTALLATION_ID_OPTION
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
@@ -30,6 +31,8 @@ _POLL_SECONDS = 2.0
 _BUDGET_SECONDS = 120.0
 """The simulated seconds after which the interpreter's work budget is renewed."""
 _CONFIRMATION = b"go\n"
+_INSTALLATION_ID = "02:5a:00"
+"""The ID that the simulated database and its backup report, because an operator compares them before a restore."""
 _CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovsdb-client", "mv", "rm")
 
 
@@ -60,7 +63,8 @@ async def _query_backup(call: ProgramCall) -> int:
     match call.words:
         case ["query", file, query] if '"op":"select"' in query and '"columns":["options"]' in query:
             call.shell.files.read(file)
-            return call.write_lines([json.dumps([{"rows": [{"options": ["map", [["mac_prefix", MAC_PREFIX]]]}]}])])
+            row = {"options": ["map", [[INSTALLATION_ID_OPTION, _INSTALLATION_ID]]]}
+            return call.write_lines([json.dumps([{"rows": [row]}])])
     raise Unknown(f"ovsdb-tool {' '.join(call.words)}: not supported by the lab")
 
 
@@ -119,6 +123,9 @@ class ExportShell(OperatorShell):
         source = call.streams.read
         if call.name == "read" and isinstance(source, Input) and source.left == _CONFIRMATION:
             self.on_prompt()
+        is_id_query = call.words[:1] == ["get"] and call.words[2:] == [".", f"options:{INSTALLATION_ID_OPTION}"]
+        if call.shell.place and call.name in ("ovn-nbctl", "ovn-sbctl") and is_id_query:
+            return call.write_lines([f'"{_INSTALLATION_ID}"'])
         change = None
         if call.shell.place and call.name in _CHANGING_PROGRAMS:
             change = changes.describe_remote_command(call.name, call.words, call.shell.place, self.cluster.view())
