@@ -151,7 +151,7 @@ def _start_program(
     """Start the real program, with container paths translated to host paths.
 
     Return the process and a mapping from host paths to container paths. The standard input ``stdin_data`` is passed as
-    a file. If it is None, the process reads from a pipe.
+    a file. With None, the process reads from a pipe.
     """
     files, path_map = call.shell.files, dict[str, str]()
 

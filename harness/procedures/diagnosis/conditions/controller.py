@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Workload
+from harness.cluster.client_lists import is_write_client
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import Check
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.client_lists import is_write_client
 from harness.util.quoting import word
 
 _EFFECT = "new pods get no network until it runs"
