@@ -43,8 +43,8 @@ if TYPE_CHECKING:
     from harness.procedures.plan_file import plan_from_text
     from harness.procedures.remedies import diagnose
     from harness.procedures.request import PlanRequest
-    from harness.project import create_cluster
-    from harness.rehearsal.campaign import Rehearsal, rehearse
+    from harness.project import create_cluster, rehearse
+    from harness.rehearsal.campaign import Rehearsal
     from harness.runner import run
     from harness.tape import Tape
 

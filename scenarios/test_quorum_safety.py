@@ -216,6 +216,7 @@ def test_documented_removal_loses_quorum(ovn: Lab) -> None:
     assert (first_loss.running, first_loss.voters) == (1, 2)
     assert "NODE_IPS" in first_loss.step_title
     assert {loss.database for loss in outcome.quorum_losses} == set(DATABASES)
-    assert outcome.stall(Database.NB) > cluster.timing.election
-    assert outcome.stall(Database.SB) > cluster.timing.election
+    election_timer = ClusterSpec().election_timer_ms / 1000
+    assert outcome.stall(Database.NB) > election_timer
+    assert outcome.stall(Database.SB) > election_timer
     scenario.assert_end(outcome, accept=["P1", "P2", "L2"])  # No data is lost.

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from harness.cluster import DATABASES, Database
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.recover import recover
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -23,8 +25,8 @@ FAILURES = {
     "disks": (("wipe", SECOND), ("wipe", THIRD)),
     "machines": (("node-loss", SECOND), ("node-loss", THIRD)),
     "first-listed": (("node-loss", FIRST), ("node-loss", THIRD)),
-    "nb-alone": (("nb-damaged", SECOND), ("nb-damaged", THIRD)),
-    "sb-alone": (("sb-damaged", SECOND), ("sb-damaged", THIRD)),
+    "nb-alone": (("nb-deleted", SECOND), ("nb-deleted", THIRD)),
+    "sb-alone": (("sb-deleted", SECOND), ("sb-deleted", THIRD)),
 }
 
 
@@ -84,7 +86,9 @@ def test_only_documented_recovery_loses_rows_after_retried_write(
 ) -> None:
     survivor, *others = ClusterSpec().node_names()
     history = (("retried-write", survivor),) if has_retry else ()
-    spec = ClusterSpec(begin=(*history, *(("wipe", node) for node in others)))
+    # On a release with Raft header files, the documented recovery fails even without a retried write.
+    versions = replace(TODAY, kube_ovn="v1.13.15", ovs="3.3.5") if procedure == "documented" else TODAY
+    spec = ClusterSpec(versions=versions, begin=(*history, *(("wipe", node) for node in others)))
     # The documented procedure has no waits of its own, so the operator pauses after each step.
     summary = single_run.run(Case(PlanRequest(procedure, "recover", ""), spec, pace=15.0), ovn_backend)
     assert (summary.verdict, {reason.partition(":")[0] for reason in summary.reasons}) == (verdict, violated)

@@ -17,7 +17,8 @@ pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
 def test_repair_restores_damaged_member_without_stalling_writes(
     ovn: support.ClusterFactory, ovn_record, fault: str
 ) -> None:
-    executor = ovn(ClusterSpec(members=3))
+    # Since v1.14.25, the start script replaces a damaged file, so the member needs no repair.
+    executor = support.cluster(ovn, 3, kube_ovn="v1.14.24" if fault.endswith("damaged") else "")
     node = executor.view().labelled()[1].name  # On kind, node names start with the cluster name.
     inject_initial_faults(executor, ClusterSpec(members=3, begin=((fault, node),)))
     plan = repair(executor.view(), node)
@@ -27,4 +28,4 @@ def test_repair_restores_damaged_member_without_stalling_writes(
     assert len(executor.view().labelled()) == 3
     assert outcome.stall(Database.NB) <= executor.timing.election, "no write should wait longer than one election"
     aside = [name for name in executor.files(node).names or () if ".aside-" in name]
-    assert bool(aside) == (fault == "kicked"), "only a kicked member's files should be moved aside"
+    assert bool(aside) == (fault != "wipe"), "only files that the server cannot use should be moved aside"

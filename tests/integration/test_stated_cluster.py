@@ -34,7 +34,7 @@ STATED = '[cluster]\nkube-ovn = "v1.15.24"\nkubernetes = "1.33"\nmembers = 5\n'
 NODE = "kube-ovn-control-plane3"
 PASTED = tuple(str(PAGE / name) for name in ("pods.txt", "nb.txt", "sb.txt"))
 """Input that shows no release."""
-REMOVAL_RUNBOOK = ROOT / "examples" / "manual-removal" / "remove-node.md"
+RUNBOOK_FOR_FIVE = ROOT / "tests" / "data" / "runbooks" / "literal" / "out-of-five.sh"
 PRODUCTION = ClusterSpec(
     members=4,
     spares=1,
@@ -192,10 +192,9 @@ def test_python_api_uses_default_cluster(project, config: str, members: int, ver
 
 
 def test_replay_command_of_runbook_keeps_its_own_cluster(project) -> None:
-    Path("remove.md").write_text(REMOVAL_RUNBOOK.read_text().replace("172.18.0.", "10.77.0."))
-    first = ovnswap("rehearse", "remove.md", "--no-faults", "-o", "json").stdout
-    assert "10.77.0." in first
-    project(STATED)
+    first = ovnswap("rehearse", str(RUNBOOK_FOR_FIVE), "--no-faults", "-o", "json").stdout
+    assert "dc2-net4" in first
+    project("[cluster]\nmembers = 3")
     assert ovnswap(*shlex.split(json.loads(first)["replay"])[1:], "-o", "json").stdout == first
 
 
@@ -258,7 +257,8 @@ KEYS = {
 @pytest.mark.parametrize("key", [field.name for field in fields(Statement)])
 def test_rehearsal_applies_or_reports_every_key(project, key: str) -> None:
     table, effect = KEYS[key]
-    Path("restart.sh").write_text("#!/bin/sh\nkubectl -n kube-system rollout restart deploy/kube-ovn-controller\n")
+    rollout = "kubectl -n kube-system rollout {} deploy/kube-ovn-controller\n"
+    Path("restart.sh").write_text("#!/bin/sh\n" + rollout.format("restart") + rollout.format("status"))
     outputs = []
     for config in ("", table):
         project(config)

@@ -39,7 +39,7 @@ _RECOVERY_FAULTS = (
         for db, kind in zip(DATABASES, (_F.NB_DAMAGED, _F.SB_DAMAGED), strict=True)
     ),
     *(
-        NamedFault(f"{db}-deleted", f"the {db} file and its Raft header are removed, and the servers are killed")
+        NamedFault(f"{db}-deleted", f"the {db} file and its Raft header are moved aside, and the servers are killed")
         for db in DATABASES
     ),
     NamedFault("kicked", "the servers are kicked from nb and sb, and the pod keeps restarting"),

@@ -120,7 +120,7 @@ def test_cluster_file_supplies_nodes_unless_size_is_stated(project, load_jobs):
 
 @pytest.mark.parametrize(("members", "code"), [("3", ExitCode.OK), ("5", ExitCode.USAGE)])
 def test_plan_for_another_size_is_rejected(project, monkeypatch, members, code):
-    assert ovnswap("plan", "remove", "kube-ovn-control-plane2", "-o", "json", "-f", "plan.json").exit_code == 0
+    assert ovnswap("plan", "remove", "kube-ovn-control-plane2", "--members", "3", "-f", "plan.json").exit_code == 0
     monkeypatch.setattr(gate, "_run_gates", lambda *_: ExitCode.OK)
     assert ovnswap("gate", "plan.json", "--members", members).exit_code == code
 

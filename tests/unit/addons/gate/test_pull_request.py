@@ -7,6 +7,7 @@ from itertools import takewhile
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.baselines.approvals import PullRequestApproval, apply_approvals
 from harness.addons.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
 from harness.addons.gate.baselines.fault_mapping import map_faults
@@ -23,6 +24,7 @@ from harness.addons.gate.stages import StageCase, build_stages
 from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
+from harness.cluster import Versions
 from harness.cluster.event_tags import Outage
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
@@ -38,7 +40,15 @@ from tests.support.messages import mentions
 (SUBJECT,) = built_in_subjects("guarded:remove")
 VARIANT = SUBJECT.select_clusters()[0]
 CASE = Case(PlanRequest("guarded", "remove", "old"))
-SETTINGS = GateSettings(budget=1000, pull_request=PullRequest())
+PROFILES = (
+    V1_13_OVS_3_1,
+    Versions(kubernetes=(1, 22), kube_ovn="v1.16.2", ovs="3.5.4"),
+    Versions(kubernetes=(1, 27), kube_ovn="master", ovs="newest"),
+    Versions(kubernetes=(1, 20), kube_ovn="v1.15.9", ovs="3.5.4"),
+    Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs="3.5.4"),
+)
+"""The releases for which the digests in this file were printed. A digest covers the tested releases."""
+SETTINGS = GateSettings(budget=1000, profiles=PROFILES, pull_request=PullRequest())
 OLD, NEW = (Subject("a.md", "remove", file="a.md", data=data) for data in (b"old", b"new"))
 ALL_FAILURES_DIGEST = "84aaab8047df2e20"
 """The widest digest that ovnswap 0.8.0 printed for the change from ``OLD`` to ``NEW``."""
