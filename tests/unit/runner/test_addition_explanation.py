@@ -124,7 +124,7 @@ def test_gate_and_its_replay_explain_long_stall() -> None:
     section = gate.stdout
     assert "which OVN_DB_IPS of kube-ovn-controller did not list" in section
     assert "update the clients first" in section
-    replay = ovnswap(*re.search(r"replay: ovnswap (.*)", section)[1].split())
+    replay = ovnswap(*re.search(r"next: ovnswap (.*)", section)[1].split())
     assert replay.exit_code == 1
     assert "update the clients first" in replay.stdout + replay.stderr
 
