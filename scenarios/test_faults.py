@@ -186,9 +186,10 @@ def test_scheduled_faults_fire_as_time_advances(three: LabExecutor) -> None:
     ids=["nb-only", "sb-only"],
 )
 def test_partition_of_one_database_does_not_affect_other_database(
-    three: LabExecutor, kind: FaultKind, cut: Database, kept: Database
+    ovn: support.ClusterFactory, kind: FaultKind, cut: Database, kept: Database
 ) -> None:
-    executor = require_faults(three, kind)
+    # The leader checker of later releases ends the container of a deposed leader, which stops both of its servers.
+    executor = require_faults(support.cluster(ovn, 3, kube_ovn="v1.13.15"), kind)
     node, other = support.leader(executor, cut), support.leader(executor, kept)
     term = read_term(executor, kept, other)
     assert executor.inject(Fault(kind, (node,)))

@@ -6,10 +6,11 @@ from typing import NamedTuple
 
 from harness.cluster import Database
 from harness.cluster.runs.explanation import format_clock
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import WRITE_STALL, with_symptom
 from harness.invariants.base import Violation
 from harness.invariants.liveness import Terminates
 from harness.invariants.procedure import WorstMargin
+from harness.util.tagged_text import tag
 
 
 class WriteOutage(NamedTuple):
@@ -32,4 +33,4 @@ class WriteOutage(NamedTuple):
             return Violation(WorstMargin.id, with_symptom(text, "quorum lost"), self.database)
         text = f"{self.database} acknowledged no writes for {self.seconds:.0f} s without a fault"
         text += f" (limit: {self.limit:g} s)"
-        return Violation(Terminates.id, with_symptom(text, "write stall"), self.database)
+        return Violation(Terminates.id, tag(text, WRITE_STALL), self.database)

@@ -27,19 +27,20 @@ def await_service(
     *,
     on_wait: Callable[[str], None] = lambda _text: None,
 ) -> None:
-    """Wait until the workloads that ran in the view ``before`` run again, and a new write of ``client`` has arrived.
+    """Wait until a new write of ``client`` has arrived, and the workloads that ran in the view ``before`` run again.
 
     A timeout is not an error here, because the properties L1 and L4 then report the problem. ``on_wait`` receives a
     message if a real cluster is not ready at the first attempt.
     """
+    if client is not None:
+        await_write(executor, client, on_wait=on_wait)
+    # By now, the status of a workload reflects the last change.
     if before is not None and (unready := list_unready_workloads(before, executor.view())):
         on_wait(f"all steps are done; waiting up to {_RESTART_TIMEOUT:.0f} s for a Ready pod of {unready[0].ref}")
         with suppress(WaitTimeout):
             executor.wait(
                 lambda: not list_unready_workloads(before, executor.view()), _RESTART_TIMEOUT, "the clients to be Ready"
             )
-    if client is not None:
-        await_write(executor, client, on_wait=on_wait)
 
 
 def await_write(executor: LabExecutor, client: Client, *, on_wait: Callable[[str], None] = lambda _text: None) -> None:

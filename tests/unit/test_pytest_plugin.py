@@ -88,7 +88,7 @@ SWAP = """
 def test_summary_names_examined_releases_without_warning(suite: pytest.Pytester) -> None:
     suite.makepyfile(SWAP)
     result = run(suite)
-    assert "tested: Kube-OVN v1.13.15; Kubernetes 1.20" in result.outlines
+    assert "tested: Kube-OVN v1.16.2; Kubernetes 1.36" in result.outlines
     assert "not been checked" not in result.stdout.str()
 
 

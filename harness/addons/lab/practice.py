@@ -200,6 +200,7 @@ class PracticeSession:
             return all(workload.updated == workload.available == workload.replicas for workload in rolling)
 
         with self._lock:
+            self._monitored.sleep(POLL_INTERVAL)  # A workload's status does not reflect the last command at first.
             with suppress(WaitTimeout):
                 self._cluster.wait(are_rollouts_done, ROLLOUT_TIMEOUT, "rollouts to finish")
             wait_until_settled(self._monitored)

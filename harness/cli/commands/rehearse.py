@@ -48,10 +48,10 @@ from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.runs.symptom import WRITE_STALL
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
 from harness.executor import WaitTimeout
-from harness.invariants.liveness import Terminates
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
@@ -617,7 +617,7 @@ def _run_once(
 def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> single_run.RunSummary:
     """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
     summary = replace(summary, skipped_command=skipped_command)
-    has_stalled = any(violation.invariant == Terminates.id for violation in summary.violations)
+    has_stalled = any(has_tag(reason, WRITE_STALL) for reason in summary.reasons)
     if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
         return replace(summary, verdict=single_run.Verdict.DONE, reasons=(), explanation=None)
     return summary

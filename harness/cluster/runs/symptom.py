@@ -21,6 +21,8 @@ class Symptom:
 
 QUOTED_ERROR = Symptom("quoted error")
 """The symptom of a violation that quotes the error of a procedure, which can be a user's program."""
+WRITE_STALL = Symptom("write stall")
+"""The symptom of a write stall above the limit."""
 FAILED_SCRIPT = Symptom("failed script")
 """The symptom of a script that exits with an error although no fault was injected."""
 

@@ -29,7 +29,7 @@ from tests.support.messages import labeled, mentions, numbers_in
 OLD_NODE = "kube-ovn-control-plane3"
 REMOVE = ("rehearse", "remove", OLD_NODE)
 REQUEST = PlanRequest("guarded", "remove", OLD_NODE)
-RELEASE_OPTIONS = "--kubernetes 1.20 --kube-ovn v1.13.15"
+RELEASE_OPTIONS = "--no-config --kubernetes 1.20 --kube-ovn v1.13.15"
 """The options with which replay commands name the default releases of a ClusterSpec."""
 
 
@@ -104,7 +104,7 @@ def test_failure_report_includes_replay_command_for_ovsdb() -> None:
 
 
 def test_ovsdb_replay_command_omits_simulator_options() -> None:
-    versions = replace(TODAY, ovs="3.5")
+    versions = replace(V1_13_OVS_3_1, ovs="3.5")
     request = replace(REQUEST, accept_stall=True)
     case = Case(request, ClusterSpec(members=5, spares=1, versions=versions), seed=7)
     line = replay_command(case, ReplayArguments(f"remove {OLD_NODE}"), "ovsdb")

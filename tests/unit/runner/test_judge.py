@@ -7,6 +7,7 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, executors, rehearse, scenario
+from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster import Database
 from harness.cluster.names import CONTROLLER
 from harness.cluster.sizes import DatabaseSizes
@@ -16,6 +17,7 @@ from harness.invariants.workloads import WorkloadsServe
 from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures import documented, guarded
 from harness.procedures.request import PlanRequest, build_plan
+from harness.rehearsal.verdict import Verdict
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 FIRST, _, THIRD, SPARE = SPEC.node_names()
@@ -131,3 +133,10 @@ def test_guarded_plan_passes_with_default_limit(lab):
     outcome = scenario.swap(lab, guarded.replace(lab.view(), FIRST, SPARE))
     assert outcome.judge(None).violations == ()
     assert outcome.judge(0.5).violations[0].invariant == "L2"
+
+
+@pytest.mark.parametrize("workload", [f"deployment/{CONTROLLER}", "daemonset/ovs-ovn"])
+def test_script_may_end_with_restart_of_client(tmp_path, workload):
+    script = tmp_path / "restart.sh"
+    script.write_text(f"#!/bin/bash\nkubectl -n kube-system rollout restart {workload}\n")
+    assert run_script(script, SPEC).verdict == (Verdict.DONE, ())

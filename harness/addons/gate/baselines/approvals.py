@@ -23,9 +23,11 @@ from harness.addons.gate.settings import GateSettings
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import NOTE, LintFinding
 from harness.cluster import Versions
+from harness.cluster.runs.symptom import WRITE_STALL
 from harness.errors import BadInput
 from harness.procedures.steps.base import identify_step
 from harness.rehearsal.receipt import is_interrupted
+from harness.util.tagged_text import has_tag
 from harness.util.terminal_text import decode_lenient
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
@@ -147,9 +149,15 @@ class PullRequestApproval:
 def _find_required_scope(approved: GateResult) -> _Scope:
     if approved.approved_gaps:
         return _Scope.EVERYTHING
-    stages = {stage for failure in approved.approved_failures for stage in failure.stages}
-    if not stages:
+    if not approved.approved_failures:
         return _Scope.DIFFERENCES
+    # A stall fails only a run without a fault, whatever its stage.
+    stages = {
+        stage
+        for failure in approved.approved_failures
+        if not has_tag(failure.shortest_run.reasons[0], WRITE_STALL)
+        for stage in failure.stages
+    }
     return _Scope.FAULT_FREE_FAILURES if stages.issubset(FAULT_FREE_STAGES) else _Scope.ALL_FAILURES
 
 

@@ -24,9 +24,10 @@ from harness.addons.gate.stages import StageCase, build_stages
 from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
-from harness.cluster import Versions
+from harness.cluster import Database, Versions
 from harness.cluster.event_tags import Outage
 from harness.invariants import Violation
+from harness.invariants.write_outage import WriteOutage
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import INTERRUPTED
@@ -83,7 +84,8 @@ def lose_quorum(case):
 def stall(case, seconds=100.0):
     if case.hits:
         return succeed(case)
-    return violate("L2", case=case, verdict=Verdict.STUCK, without=0.0, stalls=(0.0, seconds))
+    reason = str(WriteOutage(Database.SB, 0.0, seconds, 18.0, None).violation)
+    return replace(succeed(case), verdict=Verdict.STUCK, reasons=(reason,), stalls=(0.0, seconds))
 
 
 def gate(simulate=succeed, simulate_base=succeed, *, seconds_per_run=1, budget=1000):
