@@ -1,7 +1,7 @@
 """Record the fixtures of a release: ``python -m tests.support.record_release COMMIT``.
 Needs Git history and ovsdb-tool.
 
-The release's own code writes the plans, a journal, an exported runbook and a script. Never edit the results by hand.
+The release's own code writes every kind of file that users store. Never edit the results by hand.
 """
 
 from __future__ import annotations
@@ -77,10 +77,13 @@ def record(commit: str, scratch: Path, target: Path) -> None:
     if "restore" in plans:
         write_backup(target / "nb.backup", scratch)
     environment = {**os.environ, "PYTHONPATH": str(scratch), "XDG_STATE_HOME": str(scratch / "state")}
+    environment["LOGNAME"] = "operator"
     command = [sys.executable, "-c", SAVE_PLANS]
     subprocess.run(command, cwd=target, env=environment, input=json.dumps(plans), text=True, check=True)
-    journal = target / "journal.jsonl"
-    journal.write_text(journal.read_text(encoding="utf-8").replace(f"{target}/", ""), encoding="utf-8")
+    command = [sys.executable, "-P", str(Path(__file__).with_name("write_stored_files.py"))]
+    subprocess.run(command, cwd=target, env=environment, check=True)
+    for path in (*target.rglob("*.json*"), *target.rglob("*.txt"), *target.rglob("*.log")):
+        path.write_bytes(path.read_bytes().replace(f"{target}/".encode(), b""))
 
     pack(target, RELEASE_RECORDS_DIR / f"{commit}.tar.xz")
 

@@ -39,6 +39,7 @@ PLANS = {
     "cf195cf1": {},
     "9e01bee8": {},
     "60444799": {},
+    "9cfdd15a": {},
 }
 """For each release, the arguments of ``ovnswap plan`` for the kinds of plan that it introduced."""
 RELEASES = tuple(PLANS)
