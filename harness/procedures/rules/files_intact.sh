@@ -93,7 +93,8 @@ damaged_leaders() (
   nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
   [ "$sb" != "$nb" ] || sb=''
   for node in $nb $sb; do
-    case " $* " in *" $(pod_on "$node") "*) continue ;; esac
+    pod=$(pod_on "$node")
+    case " $* " in *" $pod "*) continue ;; esac
     damaged_leader "$node" || exit
   done
 )
