@@ -26,7 +26,7 @@ class BackendCount:
 
     def __str__(self) -> str:
         if self.reason and not self.ran:
-            return f"0 ({'required' if self.required else 'skipped'}: {self.reason})"
+            return f"0 (unavailable: {self.reason})"
         if self.skipped:
             return f"{self.ran} ({self.skipped} skipped)"
         return f"{self.ran}" if self.ran or self.asked else "0 (not selected)"

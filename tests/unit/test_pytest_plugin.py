@@ -153,21 +153,19 @@ def test_invalid_option_is_usage_error(suite: pytest.Pytester, options: list[str
     assert "Traceback" not in result.stderr.str()
 
 
-def test_missing_backend_is_skipped_with_its_reason(suite: pytest.Pytester) -> None:
+@pytest.mark.parametrize("options", [(), ("--ovn-require-backend=kind",), ("--ovn-require-backend",)])
+def test_selected_backend_that_is_missing_fails(suite: pytest.Pytester, options: tuple[str, ...]) -> None:
     suite.makepyfile(SWAP)
-    result = run(suite, "-rs", "--ovn-backend", "sim,kind")
-    result.assert_outcomes(passed=1, skipped=1)
-    result.stdout.fnmatch_lines("SKIPPED*kind*docker not found (apt-get install docker.io)")
-    assert summary(result).endswith("kind 0 (skipped: docker not found (apt-get install docker.io))")
-
-
-@pytest.mark.parametrize("require", ["--ovn-require-backend=kind", "--ovn-require-backend"])
-def test_required_backend_that_is_missing_fails(suite: pytest.Pytester, require: str) -> None:
-    suite.makepyfile(SWAP)
-    result = run(suite, "--ovn-backend", "sim,kind", require)
+    result = run(suite, "--ovn-backend", "sim,kind", *options)
     result.assert_outcomes(passed=1, errors=1)
     assert result.ret == pytest.ExitCode.TESTS_FAILED
-    assert "kind 0 (required: docker not found" in summary(result)
+    assert summary(result).endswith("kind 0 (unavailable: docker not found (apt-get install docker.io))")
+
+
+def test_missing_backend_does_not_fail_if_no_test_needs_it(suite: pytest.Pytester) -> None:
+    suite.makepyfile(SWAP)
+    assert run(suite).ret == pytest.ExitCode.OK
+    assert run(suite, "--ovn-backend", "sim,kind", "-k", "not kind").ret == pytest.ExitCode.OK
 
 
 def test_session_fails_if_no_test_ran_on_required_backend(suite: pytest.Pytester) -> None:
@@ -259,9 +257,9 @@ def test_summary_is_same_under_xdist(suite: pytest.Pytester) -> None:
     )
     here = run(suite, "--ovn-backend=sim,ovsdb,kind")
     spread = run(suite, "-p", "xdist", "-n", "2", "--ovn-backend=sim,ovsdb,kind")
-    spread.assert_outcomes(passed=6, failed=2, skipped=4)
+    spread.assert_outcomes(passed=6, failed=2, errors=4)
     assert summary(here) == summary(spread)
-    assert summary(here).startswith("ran on: sim 4, ovsdb 4, kind 0 (skipped: docker")
+    assert summary(here).startswith("ran on: sim 4, ovsdb 4, kind 0 (unavailable: docker")
     assert alive(suite) == []
 
 
@@ -334,7 +332,7 @@ def test_report_directory_has_one_file_per_scenario(suite: pytest.Pytester) -> N
     """
     )
     result = run(suite, "-p", "xdist", "-n", "2", "--ovn-backend", "sim,kind", "--ovn-report", "out", "--ovn-seed=5")
-    result.assert_outcomes(passed=1, failed=1, skipped=2)
+    result.assert_outcomes(passed=1, failed=1, errors=2)
     files = [json.loads(path.read_text()) for path in (suite.path / "out").glob("test-*.json")]
     assert len(files) == 4
     by_id = {report["id"].partition("::")[2]: report for report in files}
@@ -347,7 +345,7 @@ def test_report_directory_has_one_file_per_scenario(suite: pytest.Pytester) -> N
     assert by_id["test_broken[sim]"]["reason"] == "ValueError: no leader"
     assert mentions(by_id["test_broken[kind]"]["reason"], "kind", "docker not found")
     ran_on = json.loads((suite.path / "out" / "ran-on.json").read_text())
-    assert (ran_on["sim"]["ran"], ran_on["kind"]["skipped"]) == (2, 2)
+    assert (ran_on["sim"]["ran"], ran_on["kind"]["ran"]) == (2, 0)
 
 
 def test_ovn_record_rejects_reserved_name(suite: pytest.Pytester) -> None:
