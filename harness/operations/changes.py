@@ -25,7 +25,7 @@ from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedClust
 from harness.operations.backups.rebuild_progress import REBUILD_VERBS
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
-from harness.operations.custom.cleanup import Cleanup, warn_before_rollback
+from harness.operations.custom.cleanup import Cleanup
 from harness.operations.custom.step_records import explain_pending_steps, find_author
 from harness.operations.history import (
     RunClosed,
@@ -128,8 +128,6 @@ def resume_change(
             notify(f"resuming: {describe_run(record)}")
             if find_author(record) and record.is_open and all(run.run_id != record.run_id for run in locked.lock.runs):
                 request = replace(request, pending=PendingSteps.from_record(record))  # Only the journal has the run.
-            if record.back:
-                warn_before_rollback(locked.executor, record, procedure, notify)
             result = _resume(locked, record, request, notify)
             if record.back:
                 return _clean_up(locked, record, result, procedure, settings, notify, back=True)
@@ -240,8 +238,6 @@ def abort_inactive_run(
                 _require_old_node(record, current)
             record = _update_record(record, current, notify)
             recorded = request_to_continue(record, procedure, "abort --rollback" if back else "abort")
-            if back or record.back:
-                warn_before_rollback(locked.executor, record, procedure, notify)
             result = _abort(locked, record, recorded, notify, back=back, accept_stall=accept_stall, reconcile=reconcile)
             return _clean_up(locked, record, result, procedure, settings, notify, back=back or record.back)
     except RunClosed as closed:

@@ -188,7 +188,7 @@ def header_lines(
     for number, step in enumerate(plan.steps, 1):
         if isinstance(step, RunCommand):
             label = "cleanup:" if step.cleanup else "runs:"
-            target = " (on the run's cluster)" if step.use_run_cluster else ""
+            target = "" if step.use_run_cluster else " (in your shell's current context)"
             lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
     for note in plan.notes:
         lines += _labeled_lines("note", note)

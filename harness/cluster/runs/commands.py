@@ -20,9 +20,7 @@ class RunningCommand(Protocol):
 class CommandRunner(Protocol):
     is_simulated: bool
 
-    def start(
-        self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool = False
-    ) -> RunningCommand:
+    def start(self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool) -> RunningCommand:
         """Start the command. The caller enforces ``timeout``."""
 
 

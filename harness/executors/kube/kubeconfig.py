@@ -176,24 +176,10 @@ def load(kubeconfig: Path | None, context: str | None) -> Context:
     return _select_context(files, context, source)
 
 
-def read_current_context() -> str:
-    """Return the name of the context that kubectl selects in this environment, or "" if none is set."""
-    return _find_current_context([_parse(file) for file in _find_default_files()])
-
-
-def load_default(context: str) -> Context:
-    """Read ``context`` as kubectl does in this environment. :data:`IN_CLUSTER` is an ordinary name here."""
-    return _select_context(_find_default_files(), context, DEFAULT_SOURCE)
-
-
 def _find_files(kubeconfig: Path | None) -> tuple[Path, ...]:
     listed = str(kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config")
     names = [listed] if os.path.exists(listed) else listed.split(os.pathsep)
     return tuple(Path(name) for name in dict.fromkeys(map(os.path.expanduser, names)) if os.path.exists(name))
-
-
-def _find_default_files() -> list[Path]:
-    return [file for file in _find_files(None) if file.is_file()]  # Reading a pipe a second time can block.
 
 
 def _find_current_context(documents: Sequence[KubeconfigEntry]) -> str:

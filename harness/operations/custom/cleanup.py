@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
@@ -10,7 +10,6 @@ from harness.cluster import ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord, utc_now
 from harness.errors import OvnswapError
-from harness.operations.custom.local_commands import warn_about_other_cluster
 from harness.operations.custom.step_records import find_author
 from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.custom.pending_steps import PendingSteps, StepsNotRun
@@ -93,19 +92,6 @@ class Cleanup:
             left.append(step)
             self._obstacle = problem
         return PendingSteps(tuple(left))
-
-
-def warn_before_rollback(
-    executor: KubernetesExecutor, record: RunRecord, procedure: str | None, notify: Callable[[str], None]
-) -> None:
-    """Warn if a cleanup command would reach another cluster. The rollback plan that is confirmed does not list them."""
-    if procedure is None or not is_python_procedure(procedure) or not find_author(record):
-        return
-    try:
-        plan = _call_procedure(procedure, record, executor.view())
-    except OvnswapError:
-        return  # The cleanup calls the procedure again, and then warns or reports the error.
-    warn_about_other_cluster(executor, _list_cleanup_commands(plan), notify)
 
 
 def _list_cleanup_commands(plan: Plan) -> tuple[RunCommand, ...]:

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import tempfile
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 from harness.util.terminal_text import printable
 
@@ -93,6 +93,8 @@ class CommandProcess:
         environment: Mapping[str, str] | None = None,
     ) -> None:
         self._watchdog, self._notify = watchdog, notify
+        self.resources = ExitStack()
+        """The files that the program needs. They are closed after it has ended."""
         self._output = tempfile.TemporaryFile()  # noqa: SIM115 - close() closes it
         try:
             self._process = subprocess.Popen(
@@ -114,10 +116,11 @@ class CommandProcess:
         return self._process.returncode
 
     def close(self) -> None:
-        if self._process.poll() is None:
-            self._terminate()
-        else:
-            self._watchdog.release()  # A finished program may have started a background process on purpose.
+        with self.resources:
+            if self._process.poll() is None:
+                self._terminate()
+            else:
+                self._watchdog.release()  # A finished program may have started a background process on purpose.
         with self._output as output:
             output.seek(max(0, output.seek(0, os.SEEK_END) - _MAX_OUTPUT_BYTES))
             for line in output.read(_MAX_OUTPUT_BYTES).decode(errors="replace").splitlines():

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 import sys
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
 from harness.cluster.runs.commands import CommandLog, RunningCommand
@@ -14,7 +14,7 @@ from harness.errors import BadInput, Refused
 from harness.operations.custom.command_process import CommandProcess, Watchdog
 from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.plan import Plan
-from harness.procedures.steps.command import HELM_CLUSTER_VARIABLES, CommandFailed, RunCommand
+from harness.procedures.steps.command import HELM_CLUSTER_VARIABLES, CommandFailed
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -46,32 +46,7 @@ def allow_commands(
         if not has_started and shutil.which(step.arguments[0]) is None:
             problem = f"{step.title}: program {step.arguments[0]} not found or not executable"
             raise Refused(problem, why="nothing was changed", todo="install it, or correct PATH")
-        if not has_started and step.use_run_cluster and sys.platform != "linux":
-            problem = f"{step.title}: use_run_cluster requires Linux"
-            raise Refused(problem, why="nothing was changed", todo="pass --context to the program instead")
-    warn_about_other_cluster(executor, commands, notify)
     executor.command_runner = _LocalCommands(executor, notify)
-
-
-def warn_about_other_cluster(
-    executor: KubernetesExecutor, commands: Sequence[RunCommand], notify: Callable[[str], None]
-) -> None:
-    """Warn about the commands in which kubectl or helm would select another cluster than the run's."""
-    from harness.executors.kube.command_config import find_other_target
-
-    if _is_lab(executor):
-        return
-    connection = executor.api.connection
-    titles_by_target: dict[str, list[str]] = {}
-    for step in commands:
-        if not step.use_run_cluster and (target := find_other_target(step.arguments[0], connection.server)):
-            titles_by_target.setdefault(target, []).append(step.title)
-    for target, titles in titles_by_target.items():
-        notify(
-            f"warning: this run changes {connection.context} ({connection.server}), but kubectl or helm would use "
-            f"{target} in these commands: {'; '.join(titles)} -> if they need the run's cluster, add "
-            "use_run_cluster=True to their RunCommand, or select that cluster in the shell"
-        )
 
 
 def _is_lab(executor: KubernetesExecutor) -> bool:
@@ -85,9 +60,7 @@ class _LocalCommands:
         self._executor = executor
         self._notify = notify
 
-    def start(
-        self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool = False
-    ) -> RunningCommand:
+    def start(self, title: str, arguments: tuple[str, ...], timeout: float, *, use_run_cluster: bool) -> RunningCommand:
         assert self._executor.lock is not None, "commands run only under the lock"
         self._executor.lock.check()
         try:
@@ -102,19 +75,24 @@ class _LocalCommands:
             return CommandProcess(arguments, watchdog, self._notify)
 
     def _start_in_run_cluster(self, arguments: tuple[str, ...]) -> RunningCommand:
-        """Start the program with a kubeconfig that exists only in memory, and only until the watchdog exits."""
+        """Start the program with a private kubeconfig that exists only until the program has ended."""
         from harness.executors.kube import tls
         from harness.executors.kube.command_config import build_kubeconfig
 
-        with tls.private_file(build_kubeconfig(self._executor.api.transport)) as source, open(source, "rb") as file:
-            os.fchmod(file.fileno(), 0o600)
-            with _release_on_error(Watchdog(held_files=(file.fileno(),))) as watchdog:
-                # The path names the watchdog, because a program may close its own descriptors before it runs kubectl.
-                path = f"/proc/{watchdog.pid}/fd/{file.fileno()}"
+        environment = {key: value for key, value in os.environ.items() if key not in HELM_CLUSTER_VARIABLES}
+        with ExitStack() as files:
+            path = files.enter_context(tls.private_file(build_kubeconfig(self._executor.api.transport)))
+            descriptor = files.enter_context(open(path, "rb")).fileno()
+            os.fchmod(descriptor, 0o600)
+            with _release_on_error(Watchdog(held_files=(descriptor,))) as watchdog:
+                if sys.platform == "linux":
+                    # The file has no name, and a program may close its own descriptors before it runs kubectl.
+                    path = f"/proc/{watchdog.pid}/fd/{descriptor}"
                 os.stat(path)  # kubectl would ignore a missing file, and could then select another cluster.
-                environment = {key: value for key, value in os.environ.items() if key not in HELM_CLUSTER_VARIABLES}
                 environment["KUBECONFIG"] = path
-                return CommandProcess(arguments, watchdog, self._notify, environment=environment)
+                process = CommandProcess(arguments, watchdog, self._notify, environment=environment)
+            process.resources.push(files.pop_all())
+            return process
 
 
 @contextmanager

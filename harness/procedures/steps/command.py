@@ -41,8 +41,8 @@ class RunCommand(Step):
 
     ``name`` is the step's title. The step fails unless the program exits with code 0 within ``timeout`` seconds. With
     ``until_success``, the program is started again 5 s after each failure, until that time is up. With ``cleanup``, the
-    step also runs when the change is aborted or rolled back. With ``use_run_cluster``, kubectl and helm reach the run's
-    cluster instead of the shell's current context.
+    step also runs when the change is aborted or rolled back. kubectl and helm reach the run's cluster. Pass
+    ``use_run_cluster=False`` if the program needs your own kubeconfig, for example for another cluster.
 
     The program can run twice, and it must not change ovn-central. Plans and journals contain the arguments, so pass
     secrets in the environment.
@@ -53,7 +53,7 @@ class RunCommand(Step):
     timeout: float = 60
     until_success: bool = False
     cleanup: bool = False
-    use_run_cluster: bool = optional_field(False)
+    use_run_cluster: bool = optional_field(default=True, omitted=False)
     stored_as = ("RunCommand", "name", "arguments", "timeout", "until_success", "cleanup", "use_run_cluster")
     read_only: ClassVar[bool] = True  # It leaves ovn-central alone, so it affects neither quorum nor safe points.
     unseen = True

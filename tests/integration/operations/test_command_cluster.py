@@ -1,4 +1,4 @@
-"""The cluster that kubectl and helm reach in a command step, and the warning if it is not the run's cluster."""
+"""The cluster that kubectl and helm reach in a command step."""
 
 from __future__ import annotations
 
@@ -14,15 +14,14 @@ import pytest
 import trustme
 
 from harness.errors import ExitCode
-from harness.executors.kube import api, executor, kubeconfig
+from harness.executors.kube import api, kubeconfig
 from harness.operations.custom.local_commands import allow_commands
 from harness.procedures import steps
 from tests.support import api_server, team_procedures
 from tests.support.lab.real_kubernetes import INSTALL_DIR
-from tests.support.views import C, D
+from tests.support.views import C
 
 RUN_SERVER, OTHER_SERVER = "http://127.0.0.1:1", "http://127.0.0.1:2"
-WARNING = "but kubectl or helm would use"
 YES = ("--yes", "--no-write-probe")
 
 
@@ -41,20 +40,6 @@ def _isolate_shell(tmp_path, monkeypatch):
     monkeypatch.setattr(kubeconfig, "SERVICE_ACCOUNT", tmp_path / "account")
 
 
-@pytest.fixture
-def connected(operators, monkeypatch):
-    """Return ``operators``, whose simulated API clients now have the connection from the kubeconfig."""
-    create_client = executor.ApiServerClient
-
-    def connect(connection, **options):
-        client = create_client(connection, **options)
-        client.connection = connection
-        return client
-
-    monkeypatch.setattr(executor, "ApiServerClient", connect)
-    return operators
-
-
 def prepare(connection, *commands):
     """Return the command runner for ``connection``, and the list that receives its messages."""
     lock, installation, messages = SimpleNamespace(check=lambda: None), SimpleNamespace(uid="real"), []
@@ -64,7 +49,7 @@ def prepare(connection, *commands):
 
 
 def run_in_cluster(connection, *arguments):
-    runner, messages = prepare(connection, steps.RunCommand("query", arguments, use_run_cluster=True))
+    runner, messages = prepare(connection, steps.RunCommand("query", arguments))
     process = runner.start("query", arguments, 60, use_run_cluster=True)
     while process.poll() is None:
         pass
@@ -160,67 +145,30 @@ def test_kubeconfig_is_private_and_in_memory_and_ignores_later_edit(server):
     assert config["contexts"][0]["context"]["namespace"] == "team"
 
 
-@pytest.mark.parametrize(
-    ("program", "shell_server", "variables", "expected"),
-    [
-        ("./sync.sh", OTHER_SERVER, {}, "context staging"),
-        ("./sync.sh", f"{RUN_SERVER}/", {}, ""),
-        ("./sync.sh", "invalid", {}, "server unknown"),
-        ("./sync.sh", OTHER_SERVER, {"KUBECONFIG": os.devnull}, ""),
-        ("./sync.sh", RUN_SERVER, {"HELM_KUBECONTEXT": "other"}, "HELM_KUBECONTEXT other"),
-        ("helm", RUN_SERVER, {"HELM_KUBECONTEXT": "staging"}, ""),
-        ("helm", RUN_SERVER, {"HELM_KUBEAPISERVER": OTHER_SERVER}, "HELM_KUBEAPISERVER"),
-        ("helm", OTHER_SERVER, {"HELM_KUBEAPISERVER": RUN_SERVER}, ""),
-        ("kubectl", RUN_SERVER, {"HELM_KUBECONTEXT": "other"}, ""),
-    ],
-)
-def test_warning_names_only_other_cluster(tmp_path, monkeypatch, program, shell_server, variables, expected):
-    api_server.kubeconfig(tmp_path / "shell", shell_server, "staging")
-    for name, value in variables.items():
-        monkeypatch.setenv(name, value)
-    connection = api.connect(api_server.kubeconfig(tmp_path / "run", RUN_SERVER), "lab")
+def test_kubeconfig_is_private_and_removed_on_system_without_nameless_files(server, monkeypatch):
+    connection = connect_with(server, {"token": "run-token"})
+    monkeypatch.setattr("sys.platform", "darwin")
 
-    _, messages = prepare(connection, steps.RunCommand("sync", [program]))
+    script = 'echo "$KUBECONFIG"; stat -c "%a %h" "$KUBECONFIG"; cat "$KUBECONFIG"'
+    path, mode_and_links, content = run_in_cluster(connection, "sh", "-c", script)
 
-    assert [expected in message for message in messages] == ([True] if expected else [])
-    assert prepare(connection, steps.RunCommand("sync", [program], use_run_cluster=True))[1] == []
-    assert prepare(connection)[1] == []
-
-
-def test_pod_without_kubeconfig_is_warned_only_for_other_cluster(server, tmp_path, monkeypatch):
-    monkeypatch.delenv("KUBECONFIG")
-    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "127.0.0.1")
-    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
-    step, remote = steps.RunCommand("sync", ["kubectl"]), api_server.kubeconfig(tmp_path / "run", RUN_SERVER)
-
-    assert prepare(api.connect(None, kubeconfig.IN_CLUSTER), step)[1] == []
-    assert "the cluster of this pod" in prepare(api.connect(remote, "lab"), step)[1][0]
-
-
-@pytest.mark.slow
-def test_warning_precedes_confirmation_of_change_and_rollback(connected, tmp_path):
-    change = ("apply", "replace", C, "--with", D, *using("replace"))
-    unconfirmed = [connected.type(*change)]
-    connected.killed_at("inventory", *change, *YES)
-    unconfirmed.append(connected.type("abort", "--rollback", *using("replace")))
-
-    for result in unconfirmed:
-        assert WARNING in " ".join(result.stderr.split()).partition("not confirmed")[0]
-        assert "not confirmed" in result.stderr
-    assert "unsilence" not in (tmp_path / "log").read_text()
+    assert (mode_and_links, os.path.exists(path)) == ("600 1", False)
+    assert json.loads(content)["clusters"][0]["cluster"]["server"] == connection.server
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("action", ["resume", "abort"])
-def test_commands_select_their_cluster_after_interruption(connected, tmp_path, monkeypatch, action):
+def test_commands_select_their_cluster_after_interruption(operators, tmp_path, monkeypatch, action):
     def command(word, _node="", **options):
         script = 'echo "$0" $(grep -o "127.0.0.1:[12]" "$KUBECONFIG") >>"$TEAM_LOG"'
-        return steps.RunCommand(word, ["sh", "-c", script, word], use_run_cluster=word != "check", **options)
+        if word == "check":
+            options["use_run_cluster"] = False
+        return steps.RunCommand(word, ["sh", "-c", script, word], **options)
 
     monkeypatch.setattr(team_procedures, "command", command)
-    connected.killed_at("inventory", "apply", "remove", C, *using("remove"), *YES)
+    operators.killed_at("inventory", "apply", "remove", C, *using("remove"), *YES)
 
-    result = connected.type(action, *using("remove"), *YES)
+    result = operators.type(action, *using("remove"), *YES)
 
     assert result.exit_code == ExitCode.OK, result.output
     lines = (tmp_path / "log").read_text().splitlines()

@@ -90,8 +90,9 @@ class Operators:
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "ExecJob", self._job)
 
-    def _connect(self, *_: Any, **_options: Any) -> LabApi:
+    def _connect(self, connection: Any, **_options: Any) -> LabApi:
         self.opened.append(self._api.another())
+        self.opened[-1].transport = connection.transport  # Command steps get a kubeconfig that is built from it.
         return self.opened[-1]
 
     def _job(self, api: LabApi, place: pod_exec.ContainerRef, command: Sequence[str], *rest: Any) -> Any:

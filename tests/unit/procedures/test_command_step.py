@@ -70,12 +70,13 @@ def test_invalid_field_is_rejected_also_in_saved_plan(fields):
         steps.from_dict(steps.RunCommand("greet", ["echo"]).as_dict() | fields)
 
 
-def test_use_run_cluster_is_saved_only_if_set():
-    saved = {"name": "greet", "arguments": ["echo"], "timeout": 60, "until_success": False, "cleanup": False}
-    step = steps.RunCommand("greet", ["echo"], use_run_cluster=True)
+def test_saved_step_without_use_run_cluster_keeps_shell_context():
+    fields = {"name": "greet", "arguments": ["echo"], "timeout": 60, "until_success": False, "cleanup": False}
+    saved = {"step": "RunCommand", **fields}
 
-    assert steps.RunCommand("greet", ["echo"]).as_dict() == {"step": "RunCommand", **saved}
-    assert steps.from_dict(step.as_dict()) == step
+    assert not steps.from_dict(saved).use_run_cluster
+    assert steps.from_dict(saved).as_dict() == saved
+    assert steps.from_dict(steps.RunCommand("greet", ["echo"]).as_dict()).use_run_cluster
 
 
 def test_practice_lab_has_context_in_which_commands_are_not_executed():
@@ -180,7 +181,7 @@ def test_exported_command_receives_exact_arguments(arguments, until_success):
 
 
 @pytest.mark.parametrize(("use_run_cluster", "expected"), [(True, "pinned::"), (False, "pinned:other:other")])
-def test_exported_command_ignores_helm_overrides_only_on_request(monkeypatch, use_run_cluster, expected):
+def test_exported_command_ignores_helm_overrides_only_in_run_cluster(monkeypatch, use_run_cluster, expected):
     for name, value in {"KUBECONFIG": "pinned", "HELM_KUBECONTEXT": "other", "HELM_KUBEAPISERVER": "other"}.items():
         monkeypatch.setenv(name, value)
     program = ["sh", "-c", 'printf %s "$KUBECONFIG:$HELM_KUBECONTEXT:$HELM_KUBEAPISERVER"']
