@@ -1,5 +1,7 @@
 """Upgrade an entry of the corpus of known failures."""
 
+# dialect: skip-file
+
 from __future__ import annotations
 
 from collections.abc import Mapping

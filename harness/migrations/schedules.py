@@ -1,4 +1,4 @@
-"""Upgrade the text of a schedule (tape)."""
+"""Upgrade the text of a schedule."""
 
 from __future__ import annotations
 

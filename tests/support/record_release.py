@@ -80,7 +80,7 @@ def record(commit: str, scratch: Path, target: Path) -> None:
     environment["LOGNAME"] = "operator"
     command = [sys.executable, "-c", SAVE_PLANS]
     subprocess.run(command, cwd=target, env=environment, input=json.dumps(plans), text=True, check=True)
-    command = [sys.executable, "-P", str(Path(__file__).with_name("write_stored_files.py"))]
+    command = [sys.executable, "-P", str(ROOT / "tests" / "support" / "write_stored_files.py")]
     subprocess.run(command, cwd=target, env=environment, check=True)
     for path in (*target.rglob("*.json*"), *target.rglob("*.txt"), *target.rglob("*.log")):
         path.write_bytes(path.read_bytes().replace(f"{target}/".encode(), b""))
