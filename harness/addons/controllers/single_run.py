@@ -41,6 +41,7 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
+from harness.invariants import NoLostWrite, Violation
 from harness.report.page.svg import format_time
 from harness.runner.judge import StallLimit
 from harness.util.phrases import count_noun
@@ -504,7 +505,8 @@ def _find_failures(
     now, last = lab.cluster.now(), _describe_last_change(changes, math.inf)
     nodes = [node["metadata"] for node in lab.cluster.kube.store.list("Node")]
     result: PracticeResult = lab.server.call_between_requests(partial(lab.practice.end, limit))
-    for message in (*result.end.lost, *result.end.violations):
+    lost = (str(Violation(NoLostWrite.id, text)) for text in result.end.lost)
+    for message in (*lost, *result.end.violations):
         if not is_tidiness_violation(message):
             yield ControllerFailure("unsafe", message, last)
     for outage in sorted(result.end.outages, key=lambda outage: outage.start):

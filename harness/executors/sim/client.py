@@ -169,6 +169,10 @@ class SimulatedClient:
             return False
         return self._now() - since < MAX_SKIP_INTERVAL and self._is_cluster_idle() and world.tape.is_fault_free
 
+    def _can_reach_sb(self) -> bool:
+        """Return whether ovn-northd would copy a row to sb now, and the client could read it there."""
+        return self._is_northd_connected() and any(server.connected for server in self._reachable_servers(Database.SB))
+
     def _has_normal_latency(self) -> bool:
         """Return whether the last write had normal latency, and northd is copying rows on time."""
         # _unseen is in insertion order, so its first row has waited the longest for northd to copy it.
@@ -192,7 +196,7 @@ class SimulatedClient:
     def _write(self) -> None:
         if not self._running:
             return
-        if self._can_skip(self._last_write_at) and self._has_normal_latency():
+        if self._can_skip(self._last_write_at) and self._has_normal_latency() and self._can_reach_sb():
             acknowledged = self._now() + self._nb_latency
             self._skipped_writes.append((acknowledged, acknowledged + self._sb_delay))
             self._clock.call_after(self._nb_latency + WRITE_INTERVAL, self._write)

@@ -85,7 +85,7 @@ def _add_stall_check(plan: Plan, view: ClusterView, pace: Pace, max_stall: float
 def _refuse_stall(outage: WriteOutage) -> Check:
     seen = f"in the simulation, {outage.violation.text}"
     todo = "if your applications tolerate a longer stall, pass --max-stall SECONDS, or set max-stall in ovnswap.toml"
-    return Check(SIMULATION, REFUSED, seen, "new pods get no network while writes stall (L2)", todo)
+    return Check(SIMULATION, REFUSED, seen, "L2: new pods get no network while writes stall", todo)
 
 
 def _recheck_saved_steps(plan: Plan, reference: Plan, view: ClusterView) -> Plan:

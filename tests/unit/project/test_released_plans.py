@@ -20,8 +20,9 @@ from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import PLAN_ARGUMENTS, RELEASES, SAVED, THIRD
 
 DOCUMENTED_EXIT_CODES = {
-    "documented-remove": ExitCode.FAILED,
-    "documented-replace": ExitCode.FAILED,
+    "documented-add": ExitCode.REFUSED,
+    "documented-remove": ExitCode.REFUSED,
+    "documented-replace": ExitCode.REFUSED,
     "documented-repair": ExitCode.FAILED,
     "documented-recover": ExitCode.NEEDS_ATTENTION,
 }
@@ -55,8 +56,9 @@ def test_apply_runs_saved_steps_unchanged(saved: Callable[[str, str], Path], com
     path = saved(commit, name)
     plan = load(path.read_text(encoding="utf-8"))
     result = run_on_plan("apply", path, "-o", "json")
-    assert [step["title"] for step in json.loads(result.stdout)["steps"]] == [step.title for step in plan.steps]
     assert result.exit_code == DOCUMENTED_EXIT_CODES.get(name, ExitCode.OK), result.output
+    titles = [] if result.exit_code == ExitCode.REFUSED else [step.title for step in plan.steps]
+    assert [step["title"] for step in json.loads(result.stdout)["steps"]] == titles
 
 
 def find_rehearsal_failures(path: Path, seed: int | None = None) -> list[str]:

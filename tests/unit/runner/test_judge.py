@@ -140,3 +140,23 @@ def test_script_may_end_with_restart_of_client(tmp_path, workload):
     script = tmp_path / "restart.sh"
     script.write_text(f"#!/bin/bash\nkubectl -n kube-system rollout restart {workload}\n")
     assert run_script(script, SPEC).verdict == (Verdict.DONE, ())
+
+
+@pytest.mark.parametrize("cause", ["paused northd", "unlisted members"])
+def test_client_that_skips_writes_measures_whole_stall_of_sb(lab, cause):
+    def set_broken(is_broken):
+        if cause == "paused northd":
+            for node in SPEC.node_names()[: SPEC.members]:
+                assert lab.control_northd(node, "pause" if is_broken else "resume").ok
+        else:
+            lab.set_env("DaemonSet", "ovs-ovn", "OVN_DB_IPS", "192.0.2.7" if is_broken else members)
+            lab.delete_pods("ovs")
+
+    members, client = ",".join(lab.view().node_ips), lab.client()
+    client.start(sparing=True)
+    lab.sleep(33)
+    set_broken(True)
+    lab.sleep(25)
+    set_broken(False)
+    lab.sleep(30)
+    assert client.stop().without_backoff().longest_stall(Database.SB) >= 23
