@@ -105,7 +105,7 @@ def test_advice_replaces_lost_member_with_node_that_manual_change_has_prepared(m
 
 
 def test_recovery_of_sb_does_not_wait_for_stale_member_of_nb() -> None:
-    outcome = run_state(800177, "3+0@v1.13.15 damaged:2=sb-damaged,90 wiped:2=30")
+    outcome = run_state(800177, "3+0@v1.13.15 damaged:2=sb-damaged,90 wiped:2=30", deletes_damaged_files=True)
     assert (outcome.kind, outcome.damage) == ("healthy", [])
     start, end = outcome.announced_stalls[0]
     assert end - start < AwaitVoter.deadline

@@ -12,6 +12,6 @@ SEED = 811010
 
 @pytest.mark.slow
 def test_advice_from_pasted_output_does_not_wait_for_server_that_cannot_join() -> None:
-    outcome = run_state(SEED, use_pasted_input=True, outage=True)
+    outcome = run_state(SEED, use_pasted_input=True, outage=True, deletes_damaged_files=True)
     assert (outcome.kind, outcome.damage) == ("healthy", []), "\n".join([*outcome.events, outcome.summary()])
     assert any("apply recover --copy kube-ovn-control-plane2" in event for event in outcome.events)

@@ -81,6 +81,7 @@ def run_state(
     use_pasted_input: bool = False,
     outage: bool = False,
     upgrade: bool = False,
+    deletes_damaged_files: bool = False,
     rng: random.Random | None = None,
 ) -> RunOutcome:
     """Follow the advice for ``state``, or for a random state if it is empty. ``number`` is the seed.
@@ -96,7 +97,9 @@ def run_state(
     with tempfile.TemporaryDirectory(prefix="advice-") as folder, pytest.MonkeyPatch.context() as patch:
 
         def create_environment(spec: ClusterSpec) -> CliEnvironment:
-            return CliEnvironment(spec, number, Path(folder), patch)
+            environment = CliEnvironment(spec, number, Path(folder), patch)
+            environment.deletes_damaged_files = deletes_damaged_files
+            return environment
 
         def follow_advice(environment: CliEnvironment, outcome: RunOutcome) -> None:
             AdviceFollower(environment, outcome, use_pasted_input=use_pasted_input).run()

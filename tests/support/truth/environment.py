@@ -161,6 +161,8 @@ class CliEnvironment:
         """The machines that are permanently lost."""
         self.powered_off: set[str] = set()
         """The machines that are off, but can be powered on."""
+        self.deletes_damaged_files = False
+        """Whether a fault that would damage a file deletes it, so that the server rejoins with a new ID."""
         self.removable_members: set[str] = set()
         """The members that the advice may remove, because their disk is lost or their removal had started."""
         self.original_names = {machine.address: machine.name for machine in self.lab.machines}

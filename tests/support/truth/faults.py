@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from harness.cluster import CENTRAL, DATABASES, health
+from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import join_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.health import majority
@@ -32,7 +32,12 @@ def register_fault(name: str) -> Callable[[FaultInjector], FaultInjector]:
 
 
 def inject(environment: CliEnvironment, kind: FaultKind, *nodes: str) -> None:
-    environment.lab.inject(Fault(kind, nodes))
+    database = {FaultKind.NB_DAMAGED: Database.NB, FaultKind.SB_DAMAGED: Database.SB}.get(kind)
+    if database is not None and environment.deletes_damaged_files:
+        for node in nodes:
+            environment.lab.remove_directory(node, (database.file,))
+    else:
+        environment.lab.inject(Fault(kind, nodes))
 
 
 @register_fault("lost")

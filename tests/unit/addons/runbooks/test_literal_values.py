@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from ci.pinned import V1_16_2
 from harness import executors
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
@@ -128,7 +129,7 @@ def test_first_node_bootstraps_new_cluster_if_pod_restarts_before_nb_election(
 ) -> None:
     """Since Kubernetes 1.27, a deleted pod is replaced immediately, whereas an election takes five seconds."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    shape = subject.select_clusters((replace(VERSION_PROFILES[1], kubernetes=kubernetes),))[has_other_leader]
+    shape = subject.select_clusters((replace(V1_16_2, kubernetes=kubernetes),))[has_other_leader]
     run = single_run.run(subject.case(shape))
     assert run.verdict is (Verdict.UNSAFE if bootstraps else Verdict.DONE)
     assert any("sb has 2 cluster ids" in reason for reason in run.reasons) is bootstraps

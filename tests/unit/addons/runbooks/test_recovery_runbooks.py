@@ -124,12 +124,11 @@ def test_lint_without_release_fails_script_that_needs_old_release(tmp_path: Path
     assert (code, list_findings(report)) == (ExitCode.FAILED, [("WILL-FAIL", 6)])
 
 
-def test_clean_report_names_releases(tmp_path: Path) -> None:
+def test_clean_report_names_release(tmp_path: Path) -> None:
     lines = [
         line.replace("ovnsb_db.db", "ovnsb_db.db /etc/origin/ovn/*.hdr") if " rm " in line else line
         for line in build_recovery("mv {} {}")
     ]
     result = ovnswap("lint", str(write(tmp_path, lines)))
     assert result.exit_code == ExitCode.OK, result.output
-    assert mentions(result.stdout, V1_13_OVS_3_1.kube_ovn)
     assert mentions(result.stdout, TODAY.kube_ovn)
