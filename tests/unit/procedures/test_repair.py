@@ -157,13 +157,15 @@ def test_apply_repairs_kicked_member_in_lab():
     assert mentions(error_of(ovnswap("plan", "repair", B), NothingToDo).seen, B)
 
 
-@pytest.mark.parametrize("fault", ["wipe", "nb-damaged"])
+@pytest.mark.parametrize("fault", ["wipe", "nb-deleted"])
 def test_apply_reports_file_with_rows_of_abandoned_cluster(fault):
-    result = ovnswap("apply", "repair", A, "--begin", f"{fault}@{A}", *SIM)
+    releases = ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
+    result = ovnswap("apply", "repair", A, "--begin", f"{fault}@{A}", *SIM, *releases)
     assert result.exit_code == 0, result.output
     assert not labeled(result.stdout, "LOST")
     notes = labeled(result.stdout, "note")
-    assert any(mentions(text, "nb", A, "ovnnb_db.db.aside-1", "kube-ovn-controller") for text in notes)
+    aside = "ovnnb_db.db.aside-1" if fault == "wipe" else "ovnnb_db.db.aside-2"
+    assert any(mentions(text, "nb", A, aside, "kube-ovn-controller") for text in notes)
 
 
 def test_documented_repair_follows_documentation():

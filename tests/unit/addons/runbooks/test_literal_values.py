@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from ci.pinned import V1_16_2
+from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
@@ -113,7 +113,7 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
 def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     """The script removes a file without waiting for its kick to commit, which a fault at its fourth change reveals."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=(V1_13_OVS_3_1,)))
     assert result.way.startswith(INTERPRETED)
     assert numbers_in(result.way) == [5]
     (failure,) = (failure for failure in result.failures if failure.stages == ("faults",))
@@ -150,7 +150,7 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
     node: str, other_reasons: tuple[str, ...], is_exempt: bool
 ) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
+    shape = subject.select_clusters((V1_13_OVS_3_1,))[0]
     case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
     assert case.wanted.node == "edge-b"
