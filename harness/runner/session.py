@@ -72,14 +72,32 @@ def last_copies(executor: LabExecutor, view: ClusterView) -> dict[Database, froz
     """Return the names of the test client's rows that still exist in each database without a leader.
 
     The result combines the rows of all responding servers. Without quorum, these rows cannot be replicated, so a
-    recovery must not destroy them (property P14).
+    recovery must not destroy them (property P14). The leader of a cluster that has displaced the data does not count.
     """
     copies = {}
     for database in DATABASES:
         if view.leader(database) is None:
             server_rows = [executor.rows(database, node) for node, _ in view.statuses(database)]
             copies[database] = frozenset[str]().union(*(rows for rows in server_rows if rows is not None))
+        elif rows := _find_displaced_rows(executor, view, database):
+            copies[database] = rows
     return copies
+
+
+def _find_displaced_rows(executor: LabExecutor, view: ClusterView, database: Database) -> frozenset[str]:
+    """Return the rows of the servers whose fellow members lost their disks and bootstrapped the leading cluster."""
+    leader = view.leader(database)
+    assert leader is not None
+    leader_node, leading = leader
+    leading_members = {server.address for server in leading.servers}
+    displaced: frozenset[str] = frozenset()
+    for node, status in view.statuses(database):
+        if status.cluster_id != leading.cluster_id and leading_members < {server.address for server in status.servers}:
+            displaced |= executor.rows(database, node) or frozenset()
+    # A cluster that a recovery has rebuilt also consists of former members, but it has their rows.
+    if displaced and displaced.isdisjoint(executor.rows(database, leader_node) or ()):
+        return displaced
+    return frozenset()
 
 
 T = TypeVar("T")

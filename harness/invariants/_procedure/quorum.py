@@ -116,13 +116,26 @@ class WorstMargin(Invariant):
         self._measured_until = 0.0
         self._lost_at: dict[Database, float] = {}
         self._seen_with_leader: set[Database] = set()
+        self._empty_clusters: frozenset[str] | None = None
+        """The IDs of the clusters that led at the start, although only a server outside them had the data."""
 
     def on_look(self, view: ClusterView) -> None:
         self._measure_until(view.at)
         if not self.context.has_quorum_events:
             self._derive_samples(view)
         self.context.outages.last_view = view
-        self._seen_with_leader.update(db for db in self.context.last_copies if view.leader(db) is not None)
+        self._record_leaders(view)
+
+    def _record_leaders(self, view: ClusterView) -> None:
+        """Record the databases that needed a recovery, and whose data has a leader again."""
+        endangered = self.context.last_copies
+        if self._empty_clusters is None:
+            leading = {status.cluster_id for database in endangered for _, status in view.leaders(database)}
+            self._empty_clusters = self.context.divided.intersection(leading)
+        for database in endangered:
+            leader = view.leader(database)
+            if leader is not None and leader[1].cluster_id not in self._empty_clusters:
+                self._seen_with_leader.add(database)
 
     def _derive_samples(self, view: ClusterView) -> None:
         for database in DATABASES:
