@@ -15,8 +15,12 @@ Other sizes, releases and states can need other steps. :mod:`harness.procedures.
 from __future__ import annotations
 
 import dataclasses
+from functools import partial
 
-from harness.cluster import ClusterView
+from harness.cluster import ClusterView, Database
+from harness.cluster.preflight import Check
+from harness.procedures.diagnosis.conditions.non_members import is_possible_second_cluster
+from harness.procedures.diagnosis.stray_servers import find_possible_holders
 from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
 from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan
@@ -24,6 +28,7 @@ from harness.procedures.planning.order_steps import BRAKE
 from harness.procedures.readdress import plan_readdress
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.retire import plan_retirement
+from harness.util.tagged_text import keep_tags
 
 __all__ = ["BRAKE", "PlanOptions", "add", "readdress", "remove", "replace", "retire"]
 
@@ -196,5 +201,24 @@ def _add_advice(plan: Plan, view: ClusterView, options: PlanOptions) -> Plan:
     plan = add_installer_notes(view, plan)
     if not (plan.refusals and options.advised):
         return plan
-    finder = RemedyFinder(view, (options.looked or {}).get)
-    return dataclasses.replace(plan, checks=tuple(map(finder.add_remedy, plan.checks)))
+    finder = RemedyFinder(view, (options.directories or {}).get)
+    checks = map(finder.add_remedy, plan.checks)
+    if options.directories is None:
+        checks = map(partial(_ask_for_files, view), checks)
+    return dataclasses.replace(plan, checks=tuple(checks))
+
+
+def _ask_for_files(view: ClusterView, check: Check) -> Check:
+    """Return ``check`` with advice to pass the files, if it is about unread files on a running node."""
+    if not is_possible_second_cluster(check):
+        return check
+    holders = [node for name in check.databases for node in find_possible_holders(view, Database(name), {})]
+    readable = [node.name for node in holders if node.ready]
+    if not readable:
+        return check
+    if view.from_input:
+        directories = "read_cluster(...).files"
+    else:
+        directories = "{" + ", ".join(f"{name!r}: cluster.files({name!r})" for name in readable) + "}"
+    advice = f"in Python, pass the files with options=guarded.PlanOptions(directories={directories}); otherwise, "
+    return dataclasses.replace(check, todo=keep_tags(advice + check.todo, check.todo))

@@ -59,7 +59,7 @@ class PlanOptions:
         files: File names in the new node's database directory, or None if it was not inspected.
         at_once: Number of nodes whose DaemonSet pods restart concurrently. 0 means one for every :data:`BATCH_DIVISOR`
           nodes.
-        looked: The database directories that were inspected, by node name.
+        directories: The database directories that were inspected, by node name.
         forgotten: Whether the old node is also removed from Kubernetes afterwards.
         mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
         advised: Whether to add a suggested fix to each check that blocks the plan. This is intended for library users.
@@ -69,7 +69,7 @@ class PlanOptions:
     accept_stall: bool = False
     files: tuple[str, ...] | None = None
     at_once: int = 0
-    looked: Files | None = None
+    directories: Files | None = None
     forgotten: bool = False
     mend: bool = False
     advised: bool = True
@@ -120,11 +120,11 @@ def _build_validated_plan(view: ClusterView, *, old: Node | None, new: Node | No
     """Build the plan that removes ``old`` and adds ``new``, and add its preflight checks. Either node may be None."""
     reconciled: frozenset[str] = frozenset()
     if options.mend:
-        reconciled = _find_inconsistent_hosts(view, old, inspected=options.looked or {})
+        reconciled = _find_inconsistent_hosts(view, old, inspected=options.directories or {})
     change = Change(old=old, new=new, after=_choose_final_addresses(view, old=old, new=new, options=options))
     plan = _build_change_plan(view, change, options, reconciled=reconciled)
     plan = add_controller_restart(view, plan)
-    plan = validate_plan(view, plan, options.looked, deletes_node=options.forgotten, reconciled_hosts=reconciled)
+    plan = validate_plan(view, plan, options.directories, deletes_node=options.forgotten, reconciled_hosts=reconciled)
     # Drop the NO-ORDER refusal if there are others, because they explain why no order of steps exists.
     if any(check.id != NO_ORDER for check in plan.refusals):
         plan = replace(plan, checks=tuple(check for check in plan.checks if check.id != NO_ORDER))

@@ -546,7 +546,7 @@ def _find_blocking_findings(view: ClusterView, node: Node, files: Files, down: t
     ignored = {node.address, *down}
     return [
         finding.check
-        for finding in diagnosis.blocking_findings(view, (node.address,), files or None)
+        for finding in diagnosis.blocking_findings(view, (node.address,), files)
         if not ignored.issuperset(finding.check.hosts or ("",))
         or finding.condition is non_members.detect_last_copy
         or (finding.condition is symptoms.file_check_failed and symptoms.can_repair_restart_leader(view, node.name))

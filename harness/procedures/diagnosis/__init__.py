@@ -12,7 +12,6 @@ from collections.abc import Iterable
 
 from harness.cluster import ClusterView
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures.diagnosis import stray_servers
 from harness.procedures.diagnosis.base import Condition, Files, Finding
 from harness.procedures.diagnosis.conditions import CATALOGUE, access
 from harness.procedures.diagnosis.conditions.wrong_values import find_overriding_finding
@@ -38,10 +37,8 @@ def blocking_findings(view: ClusterView, own_hosts: Iterable[str], files: Files 
     """Return the findings that block a plan which adds or removes the hosts in ``own_hosts``.
 
     A finding that concerns only these hosts is omitted because the plan fixes it, unless it blocks all plans. ``files``
-    contains the inspected database directories, by node, and is None if the caller has no way to read them.
+    contains the inspected database directories, by node.
     """
-    if files is None and not view.from_input:
-        view = stray_servers.assume_minority_was_kicked(view)
     changed_hosts = frozenset(own_hosts)
     detected = [
         Finding(condition, check)

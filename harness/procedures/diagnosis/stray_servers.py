@@ -6,7 +6,7 @@ and servers of another cluster.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from harness.cluster import (
     CENTRAL,
@@ -256,22 +256,6 @@ def suspect_databases(view: ClusterView, files: Files) -> tuple[Database, ...]:
         for database in DATABASES
         if health.member_hosts(view, database) and find_possible_holders(view, database, files)
     )
-
-
-def assume_minority_was_kicked(view: ClusterView) -> ClusterView:
-    """Return ``view`` with the copies on its running non-members given up, if the members outnumber those nodes.
-
-    A scenario can build a plan from a view alone. It supplies no files, so the finding would block every such plan
-    after an ordinary kick.
-    """
-    names: dict[str, None] = {}
-    for database in DATABASES:
-        members = set(health.member_hosts(view, database))
-        holders = find_possible_holders(view, database, {}) if members else []
-        if holders and len(holders) >= len(members):
-            return view
-        names |= dict.fromkeys(node.name for node in holders if node.ready)
-    return replace(view, accepted=(*view.accepted, *map(unread_copies.give_up_copy, names)))
 
 
 def find_possible_holders(view: ClusterView, database: Database, files: Files) -> list[Node]:

@@ -15,6 +15,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.diagnosis import plan_checks
+from harness.procedures.diagnosis.conditions.non_members import is_possible_second_cluster
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, forecast_steps
 from harness.procedures.planning.step_checks import FILES_KEPT, applies_to_other_steps, find_permanent_refusals
@@ -59,7 +60,9 @@ def generate_plan(
             raise BadInput(f"it describes {_describe_plan(plan)}, but the request is {_describe_plan(reference)}")
         if not options.accept_stall and any(getattr(step, "accept_stall", False) for step in plan.steps):
             raise BadInput("a step sets accept_stall, but --accept-stall was not given")
-        checked = add_preflight_checks(plan, reference, view)
+        # The procedure may have planned from the view alone. The reference plan has repeated this check with the files.
+        own_checks = tuple(check for check in plan.checks if not is_possible_second_cluster(check))
+        checked = add_preflight_checks(replace(plan, checks=own_checks), reference, view)
         if not checked.steps and not checked.refusals:
             raise BadInput("it has no steps")
         return checked

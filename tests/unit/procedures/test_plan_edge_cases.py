@@ -75,7 +75,7 @@ def copy_on(node, database=NB, index=9, commit=9, members=(A, B, C), read=True):
     ids=["no pod", "first node would bootstrap", "dead member", "dead node in the lists"],
 )
 def test_reconcile_fixes_only_unambiguous_inconsistencies(cluster, looked, reconciled):
-    plan = guarded.add(cluster.view(), D, PlanOptions(mend=True, looked=looked, advised=False))
+    plan = guarded.add(cluster.view(), D, PlanOptions(mend=True, directories=looked, advised=False))
     assert [host for item in plan.checks if item.id == MENDED for host in item.hosts] == [
         AT[name] for name in reconciled
     ]

@@ -229,6 +229,11 @@ def detect_second_cluster(view: ClusterView, files: Files) -> Iterator[Check]:
         yield from _find_possible_second_clusters(view, files)
 
 
+def is_possible_second_cluster(check: Check) -> bool:
+    """Return whether ``check`` reports a split that the unread files of a non-member could confirm or rule out."""
+    return check.id == detect_second_cluster.id and not check.hosts
+
+
 def _find_possible_second_clusters(view: ClusterView, files: Files) -> Iterator[Check]:
     if any(_is_stuck_leaving(view, database) for database in DATABASES):
         return

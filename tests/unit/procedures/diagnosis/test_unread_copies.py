@@ -71,11 +71,13 @@ def test_unread_ready_node_blocks_its_replacement_until_its_copy_is_given_up(mem
     assert not build_plan(request, give_up_files(view, C), lambda _: None).refusals
 
 
-@pytest.mark.parametrize(("members", "is_refused"), [(2, True), (3, False)])
-def test_plan_from_view_alone_is_refused_unless_members_outnumber_unread_nodes(members: int, is_refused: bool) -> None:
+@pytest.mark.parametrize("members", [2, 3, 5])
+def test_plan_from_view_alone_is_refused_with_advice_to_pass_files(members: int) -> None:
     view = kicked(healthy(members, 1), B).view()
     plan = guarded.replace(view, B, names_of(members + 1)[-1])
-    assert ("second-cluster" in {check.id for check in plan.refusals}) is is_refused
+    advice = [check.todo for check in plan.refusals if check.id == "second-cluster"]
+    assert advice
+    assert all(f"PlanOptions(directories={{{B!r}: cluster.files({B!r})}})" in todo for todo in advice)
 
 
 def test_run_explains_only_its_own_ready_node() -> None:
