@@ -119,7 +119,7 @@ def report_outcome(context: click.Context, outcome: RunOutcome, options: RunOpti
         write_with_fallback(text, options.path, folds=options.form != "json")
     if options.report is not None:
         try:
-            write(render(outcome_page(outcome, options.command)), options.report)
+            write(render(outcome_page(outcome, options.command)), options.report, is_private=True)
         except BadInput as error:
             print_message(
                 f"note: {error.seen}; to create the report later: ovnswap history {word(outcome.journal)} --report "

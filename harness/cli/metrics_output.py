@@ -47,7 +47,7 @@ def _write_metrics(metrics: str, path: Path | None) -> None:
         write(metrics, path)
         return
     try:
-        write_atomically(Path(os.path.realpath(path)), metrics)
+        write_atomically(Path(os.path.realpath(path)), metrics, mode=0o644)  # node-exporter runs as another user.
     except OSError as error:
         raise BadInput(
             f"cannot write {path}: {error.strerror or error}",

@@ -8,6 +8,7 @@ import os
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -125,11 +126,11 @@ def check_writable(path: Path | None, *, replaces_cluster: bool = False) -> None
     raise BadInput(f"cannot write {path}: {reason}", todo="choose another file")
 
 
-def write(text: str, path: Path | None, *, folds: bool = False) -> None:
+def write(text: str, path: Path | None, *, folds: bool = False, is_private: bool = False) -> None:
     """Write ``text`` to the file ``path``, or to stdout if ``path`` is None.
 
-    If ``folds`` is true, long lines of prose are wrapped on a terminal. Raises :class:`BadInput` if the file cannot be
-    written.
+    If ``folds`` is true, long lines of prose are wrapped on a terminal. If ``is_private`` is true, only the owner can
+    read a new file. Raises :class:`BadInput` if the file cannot be written.
     """
     context = click.get_current_context(silent=True)
     if context is not None and AS_YAML in context.meta and text.startswith("{"):
@@ -145,7 +146,8 @@ def write(text: str, path: Path | None, *, folds: bool = False) -> None:
             click.echo(text, nl=False)
         return
     try:
-        path.write_text(text, encoding="utf-8")
+        with open(path, "w", encoding="utf-8", opener=partial(os.open, mode=0o600 if is_private else 0o666)) as file:
+            file.write(text)
     except OSError as error:
         raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another file") from None
     print_message(f"written to {path}")
@@ -178,13 +180,13 @@ def make_directory(directory: Path | None, file_names: Sequence[str] = ()) -> No
     for name in file_names:
         check_not_protected(directory / name)
     try:
-        directory.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         tempfile.TemporaryFile(dir=directory).close()
     except OSError as error:
         raise BadInput(f"cannot write to {directory}: {error.strerror}", todo="choose another directory") from None
 
 
-def write_atomically(path: Path, text: str) -> None:
+def write_atomically(path: Path, text: str, *, mode: int = 0o600) -> None:
     """Write ``text`` to ``path`` atomically, so that readers see either the old or the complete new file."""
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
     try:
@@ -192,7 +194,7 @@ def write_atomically(path: Path, text: str) -> None:
             stream.write(text)
             stream.flush()
             os.fsync(stream.fileno())
-            os.fchmod(stream.fileno(), 0o644)
+            os.fchmod(stream.fileno(), mode)
         os.replace(name, path)
     except BaseException:
         os.unlink(name)

@@ -20,6 +20,7 @@ from harness.procedures.planning import lookup
 from harness.procedures.recover_errors import format_node_script, is_searched_completely, quote_directory
 from harness.procedures.repair import build_node_ips_steps
 from harness.procedures.steps import Step
+from harness.procedures.steps.command_lines import with_private_files
 from harness.util.quoting import clean, word
 from harness.util.tagged_text import tag
 
@@ -106,7 +107,8 @@ def _explain_salvage(view: ClusterView, best: DatabaseCopy, intact: Sequence[Dat
     """
     name, node = word(best.name), clean(best.node)
     records = f"$(ovsdb-tool show-log {name} 2>/dev/null | awk '{_COUNT_RECORDS}')"
-    command = f"cd {quote_directory(view)} && head -n $((2 * {records})) {name} >{best.database.file}.aside-intact"
+    copy = with_private_files(f"head -n $((2 * {records})) {name} >{best.database.file}.aside-intact")
+    command = f"cd {quote_directory(view)} && {copy}"
     instructions = [f"on {node}, in a container of the {CENTRAL} image with the database directory mounted: {command}"]
     if view.from_input:
         instructions.append(f"add the new output to the input: {format_node_script(view, [best.node])}")

@@ -68,7 +68,7 @@ def history(run: str | None, report: Path | None, form: str | None, path: Path |
                 f"note: skipped {invalid_lines} truncated or invalid line{'s' * (invalid_lines > 1)} in {journal_file}"
             )
         if report is not None:
-            write(render(past_run_page(events, journal_file)), report)
+            write(render(past_run_page(events, journal_file)), report, is_private=True)
         if form == "json":
             write(json_data.dump({"apiVersion": API_VERSION, "kind": "Journal", "events": events}), path)
         else:

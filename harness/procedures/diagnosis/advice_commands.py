@@ -47,7 +47,8 @@ def query_status(view: ClusterView, database: Database, node: str) -> str:
 def save_file(view: ClusterView, database: Database, node: str) -> str:
     """Return a command that copies the unmodified database file out of the cluster."""
     source = f"{pod_on(view, node)}:{DIRECTORY_IN_POD}/{database.file}"
-    return f"kubectl cp {kubectl_with_namespace(view)} -c {CENTRAL} {source} {word(f'./{node}-{database.file}')}"
+    target = word(f"./{node}-{database.file}")
+    return command_lines.with_private_files(f"kubectl cp {kubectl_with_namespace(view)} -c {CENTRAL} {source} {target}")
 
 
 def set_files_aside(view: ClusterView, database: Database, node: str) -> tuple[str, ...]:

@@ -89,7 +89,7 @@ def format_download(view: ClusterView, copy: StandaloneCopy) -> str:
     else:
         directory = word(view.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
         command = f"ssh {word(copy.node)} sudo cat {directory}/{word(copy.name)}"
-    return f"{command} >{copy.local_path}"
+    return command_lines.with_private_files(f"{command} >{copy.local_path}")
 
 
 def advise_restore(view: ClusterView, copy: StandaloneCopy) -> str:

@@ -204,7 +204,12 @@ def copy_database_out(view: ClusterView, pod: str, database: Database, path: str
     The name includes the time, so that the command cannot overwrite an earlier backup.
     """
     command = f"sh -c '{as_one_line(PRINT_BACKUP)}' sh {database} {database.schema}"
-    return f"{in_pod(view, pod, command)} >{word(path)}.$(date +%Y%m%d-%H%M%S).backup"
+    return with_private_files(f"{in_pod(view, pod, command)} >{word(path)}.$(date +%Y%m%d-%H%M%S).backup")
+
+
+def with_private_files(command: str) -> str:
+    """Return ``command`` in a subshell in which new files are readable only by their owner."""
+    return f"(umask 077; {command})"
 
 
 def skip_backup_if_down(view: ClusterView, pod: str, database: Database, backup: str) -> str:

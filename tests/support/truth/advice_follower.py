@@ -361,9 +361,7 @@ class AdviceFollower:
             if (
                 has_run
                 and "without cluster access" not in advice.text
-                and not all(
-                    line.startswith("kubectl cp") or " ls " in line or "db-cid" in line for line in advice.commands
-                )
+                and not all("kubectl cp" in line or " ls " in line or "db-cid" in line for line in advice.commands)
             ):
                 return True
         is_node_command = re.search(r"  # on \S+$", advice.text)

@@ -26,7 +26,7 @@ from tests.support.cli import ovnswap
 OLD, NEW = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 ONE_RUN = ("--runs", "1", "--jobs", "1", "--replays", "0", "--kubernetes", "1.20", "--ovs", "3.1")
 ONE_RUN += ("--kube-ovn", "v1.13.15")
-BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup"
+BACKUP = ">ovnnb_db.db.$(date +%Y%m%d-%H%M%S).backup)"
 """The end of the command that backs up nb."""
 
 

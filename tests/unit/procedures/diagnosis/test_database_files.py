@@ -62,7 +62,7 @@ def test_last_copy_is_protected_if_wiped_node_leads_new_cluster() -> None:
     (list_command,) = finding.commands
     pasted_view = replace(view, unknown=frozenset({Fact.STORAGE}))
     *saved, _ = next(check for check in diagnose(pasted_view) if check.id == "LAST-COPY").commands
-    assert [command.split()[1] for command in saved] == ["cp", "cp"]
+    assert [command.startswith("(umask 077; kubectl cp ") for command in saved] == [True, True]
     assert list_command.endswith("-- ls /etc/ovn"), "the directory may contain a copy from an earlier recovery"
     with_files = diagnose(view, {node: lab.files(node) for node in (A, B, C)})
     assert not any(" ls " in command for check in with_files for command in check.commands)
