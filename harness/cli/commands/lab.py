@@ -340,7 +340,7 @@ def _run_practice_session(
         limits += [(UNCOPIED_LABEL, problem) for problem in describe_uncopied(lab.spec)]
         page = practice_report.build_report(result, command_lines, description, replay_command, limits=limits)
         try:
-            write(render(page), report)
+            write(render(page), report, is_private=True)
         except BadInput as error:
             print_message(f"note: {error.seen}")
     exit_codes = {"done": ExitCode.OK, INCONCLUSIVE_OUTCOME: ExitCode.INCONCLUSIVE}

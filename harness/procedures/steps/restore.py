@@ -120,7 +120,8 @@ def _require_same_schema(
     pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready), None) or command_lines.placeholder("POD")
     get = command_lines.in_pod(view, pod, f"ovsdb-client --no-leader-only get-schema {socket} {database.schema}")
     commands, plain = _build_decompression(file, detect_compression(Path(file)))
-    convert = " && ".join([*commands, f"ovsdb-tool convert {plain} {schema} {quote_path(f'{file}.converted')}"])
+    conversion = f"ovsdb-tool convert {plain} {schema} {quote_path(f'{file}.converted')}"
+    convert = " && ".join([*commands, command_lines.with_private_files(conversion)])
     todo = f"convert it: {get} >{schema} && {convert}, then restore the converted file"
     backup_version, current_version = backup.schema.get("version"), current.schema.get("version")
     if backup_version != current_version:
