@@ -119,13 +119,21 @@ def await_checker(view: ClusterView) -> tuple[str, ...]:
     return (with_comment(f"sleep {CHECKER_ROUND}", reason, CommentKind.REMARK),)
 
 
-def restart_command(view: ClusterView, pod: str, kept_databases: Sequence[Database]) -> str:
+def restart_command(
+    view: ClusterView, pod: str, kept_databases: Sequence[Database], *, may_be_crashing: bool = False
+) -> str:
     """Return a command that deletes ``pod``, so that its Deployment re-creates it.
 
     The servers of the databases in ``kept_databases`` restart from their existing files. The command first verifies
     that these are clustered files, because kube-ovn-monitor may have replaced them with standalone copies.
+
+    With ``may_be_crashing``, the command skips that check while the container is in a crash loop. No command can run
+    in it then, and the kubelet restarts it with the same files anyway.
     """
     checks = [in_pod(view, pod, f"ovsdb-tool db-is-clustered /etc/ovn/{database.file}") for database in kept_databases]
+    if may_be_crashing:
+        is_crashing = f"kubectl get pod -n {word(view.namespace)} {word(pod)} | grep -q CrashLoopBackOff"
+        checks = [f"{{ {is_crashing} || {check}; }}" for check in checks]
     return " && ".join((*checks, f"kubectl delete pod -n {word(view.namespace)} {word(pod)}"))
 
 

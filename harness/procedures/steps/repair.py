@@ -297,9 +297,11 @@ class RestartPod(Step):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = command_lines.find_pod_name(view, self.node)
         kept = [db for db in DATABASES if db.value not in self.databases]
+        current_pod = view.central_pod(self.node)
+        may_be_crashing = current_pod is not None and not current_pod.ready
         return (
             *(command_lines.transfer_leadership(view, pod, db) for db in kept),
-            command_lines.restart_command(view, pod, kept),
+            command_lines.restart_command(view, pod, kept, may_be_crashing=may_be_crashing),
         )
 
     def satisfied(self, view: ClusterView) -> bool:
