@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from harness.cli.embedded_commands import find_commands
 from harness.cli.options.values import ClusterOptions
@@ -82,9 +83,19 @@ def _current_cluster_arguments() -> ClusterArguments:
 
 def suggest(command: str, *arguments: str) -> str:
     """Build the shell command that runs the subcommand ``command`` with ``arguments`` on the current cluster."""
+    # Without the user's stall limit, these commands would reject the plan that this one has accepted.
+    if command in ("rehearse", "check", "apply") and "--max-stall" not in arguments:
+        arguments = (*arguments, *_list_stall_limit())
     return " ".join(
         ["ovnswap", command, *map(word, (*arguments, *_current_cluster_arguments().arguments_for(command)))]
     )
+
+
+def _list_stall_limit() -> tuple[str, ...]:
+    context = click.get_current_context(silent=True)
+    if context is None or context.get_parameter_source("max_stall") is not ParameterSource.COMMANDLINE:
+        return ()
+    return "--max-stall", f"{context.params['max_stall']:g}"
 
 
 def add_cluster_arguments(text: str) -> str:

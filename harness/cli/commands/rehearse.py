@@ -89,8 +89,9 @@ def rehearse() -> None:
 
     The procedure runs once for each combination of fault, step, injection point and node. After a fault, a simulated
     operator reruns the command as the error message advises. A run passes if no acknowledged write is lost, only one
-    cluster exists, the procedure itself never causes quorum loss, and it either finishes or refuses with a reason. The
-    exit code is 1 if any run fails.
+    cluster exists, the procedure itself never causes quorum loss, and it either finishes or refuses with a reason.
+    After it has finished, a write must arrive and Kube-OVN's workloads must run. Without a fault, writes must not
+    stall for longer than --max-stall. The exit code is 1 if any run fails, and 7 if the time budget runs out.
 
     PLAN is a plan saved with `ovnswap plan -o json`, or any runbook that `ovnswap lint` accepts. The commands of an
     exported plan.sh or plan.md are executed as written. To model the lab on your cluster, pass a cluster file as

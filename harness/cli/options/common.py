@@ -260,7 +260,9 @@ removal_options = click.option(
 
 acceptance_options = combine_options(
     click.option(
-        "--accept-stall", is_flag=True, help="Allow restarts in a two-member cluster. Writes stall during each restart."
+        "--accept-stall",
+        is_flag=True,
+        help="Accept a temporary quorum loss, as in each restart of two members.",
     ),
     aliased_option(
         "--reconcile",

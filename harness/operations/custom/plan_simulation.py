@@ -41,11 +41,13 @@ class SimulationResult:
         failure: Where and why the run failed, as in "at step 6 (...): ...".
         quorum_loss: The databases that lost quorum first, and the step at which they did.
         outage: The worst write outage that the operator has not accepted, or None.
+        longest_stall: The longest write stall in seconds, whether or not the operator has accepted it.
     """
 
     failure: str
     quorum_loss: str
     outage: WriteOutage | None = None
+    longest_stall: float = 0.0
 
 
 def simulate_plan(plan: Plan, view: ClusterView, pace: Pace, max_stall: float | None = None) -> SimulationResult:
@@ -128,7 +130,8 @@ class _SimulatedRun:
         end = check_end_state(self._session, self._plan, history, limit, finished=True)
         problems = (*(f"{NoLostWrite.id}: {text}" for text in end.lost), *end.violations, *end.problems)
         failure = f"in its final check: {problems[0]}" if problems else ""
-        return SimulationResult(failure, self._quorum_loss, next(iter(end.outages), None))
+        longest_stall = max(map(history.longest_stall, DATABASES))
+        return SimulationResult(failure, self._quorum_loss, next(iter(end.outages), None), longest_stall)
 
     def _run_steps(self, pace: Pace) -> str:
         """Run the steps and wait for their delayed effects. Return the reason why a step failed, or ""."""

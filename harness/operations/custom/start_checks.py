@@ -12,6 +12,7 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import ProcedureName
+from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.invariants.write_outage import WriteOutage
 from harness.operations.custom.plan_simulation import CannotSimulate, simulate_plan
 from harness.procedures.plan import Plan, is_python_procedure
@@ -144,7 +145,9 @@ def _check_simulation(
     if result.outage is None:
         if result.quorum_loss:
             return Check(STALL, WARN, seen, _OUTAGE)
-        return Check(SIMULATION, OK, "a simulation without faults completed and kept quorum")
+        stall = f", but writes stalled for {result.longest_stall:.0f} s"
+        is_long = result.longest_stall > MAX_STALL_SECONDS
+        return Check(SIMULATION, OK, f"a simulation without faults completed and kept quorum{stall if is_long else ''}")
     if result.outage.lost_quorum_at is not None:
         return Check(SIMULATION, REFUSED, seen, _OUTAGE, _suggest_fix(request, is_temporary=True))
     refusal = _refuse_stall(result.outage)
@@ -163,4 +166,6 @@ def _suggest_fix(request: PlanRequest, *, is_temporary: bool = False) -> str:
     advice = f"{fix}; to see the event log: ovnswap rehearse {subject} --no-faults"
     if not is_temporary:
         return advice
-    return f"{advice}; to accept the outage, {'create the plan again with' if is_saved else 'add'} --accept-stall"
+    advice += f"; to accept the outage, {'create the plan again with' if is_saved else 'add'} --accept-stall"
+    # The documented procedure has no waits of its own, so it does not finish without an operator's pauses.
+    return f"{advice}, and apply it with --pace 15" if request.procedure == ProcedureName.DOCUMENTED else advice

@@ -152,6 +152,7 @@ BY_PROPERTY = {
     "P10": Remedy("raise NothingToDo if the change is complete, or use only steps that a rerun skips"),
     "P14": Remedy("keep a copy of the surviving database until every member serves its rows"),
     "P15": Remedy("remove the member from both databases before you delete its node", "Remove"),
+    "L1": Remedy("before the end, start every member, resume ovn-northd, and list the members in OVN_DB_IPS"),
     "L4": Remedy("restart each workload that the procedure stops, with the members in its OVN_DB_IPS"),
 }
 """The fix for a violation, by property ID."""

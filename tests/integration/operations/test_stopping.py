@@ -79,15 +79,15 @@ def test_until_option_rejects_unknown_step() -> None:
 def test_max_stall_option_stops_run_only_after_databases_have_leader_again() -> None:
     arguments = ("apply", "remove", OLD_NODE, "--procedure", "documented", "--pace", "15", *SIM)
     result = ovnswap(*arguments, "--max-stall", "5")
-    assert re.search(r"(?m)^stopping: .*\bnb\b.* \d+ s\b.*\bstep \d+", result.stderr)
+    assert re.search(r"(?m)^stopping: .*\b[ns]b\b.* \d+ s\b.*\bstep \d+", result.stderr)
     assert result.exit_code == ExitCode.STOPPED_SAFE
     assert "has no leader" not in result.stdout
 
 
 def test_stop_on_option_stops_lab_run_after_quorum_loss() -> None:
-    arguments = ("apply", "remove", OLD_NODE, "--procedure", "documented", *SIM)
+    arguments = ("apply", "remove", OLD_NODE, "--procedure", "documented", "--accept-stall", "--pace", "15", *SIM)
     result = ovnswap(*arguments, "--stop-on", "no-majority")
-    assert re.search(r"(?m)^stopping: .*\bnb\b.*\b(majority|quorum)\b.*\bstep \d+", result.stderr)
+    assert re.search(r"(?m)^stopping: .*\b[ns]b\b.*\b(majority|quorum)\b.*\bstep \d+", result.stderr)
 
 
 def test_declining_step_prompt_stops_run(operators: Operators) -> None:

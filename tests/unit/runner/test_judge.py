@@ -1,5 +1,7 @@
 """The rules of the judge that the table of routes in tests/integration/test_judge_table.py does not cover."""
 
+import re
+import shlex
 from contextlib import closing
 from dataclasses import replace
 
@@ -18,6 +20,7 @@ from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures import documented, guarded
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.verdict import Verdict
+from tests.support.cli import ovnswap
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 FIRST, _, THIRD, SPARE = SPEC.node_names()
@@ -160,3 +163,11 @@ def test_client_that_skips_writes_measures_whole_stall_of_sb(lab, cause):
     set_broken(False)
     lab.sleep(30)
     assert client.stop().without_backoff().longest_stall(Database.SB) >= 23
+
+
+@pytest.mark.slow
+def test_next_command_of_check_keeps_accepted_stall():
+    checked = ovnswap("check", "add", SPARE, "--procedure", "documented", "--backend", "sim", "--max-stall", "300")
+    assert "but writes stalled for" in checked.stdout
+    command = re.search(r"next: ovnswap (.*)", checked.stdout)[1]
+    assert (checked.exit_code, ovnswap(*shlex.split(command)).exit_code) == (0, 0)

@@ -20,7 +20,9 @@ from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.runs.symptom import Symptom
 from harness.invariants import Violation
 from harness.invariants.actions import STOP_SERVERS
+from harness.invariants.base import find_invariant_id
 from harness.invariants.damage import Damage, rate_damage
+from harness.invariants.liveness import Converged
 from harness.invariants.procedure import (
     FilesAfterRemoval,
     KickConfirmed,
@@ -29,6 +31,7 @@ from harness.invariants.procedure import (
     WorstMargin,
     kicked_host,
 )
+from harness.invariants.workloads import WorkloadsServe
 from harness.runner.explain import remedies
 from harness.runner.explain.causes import STALL_ONSET, Cause, Event, concerns_node, is_disruptive
 from harness.runner.explain.failure import PREDICTION_SECONDS, RECENT_CHANGES
@@ -71,7 +74,12 @@ def attribute_failure(evidence: ScriptEvidence, failures: Sequence[str], *, has_
         return blame
     if not has_finished and rate_damage(first) is not Damage.DATA:
         return None
-    remedy = remedies.KEEP_ROWS if rate_damage(first) is Damage.DATA else remedies.CHECK_END_STATE
+    if rate_damage(first) is Damage.DATA:
+        remedy = remedies.KEEP_ROWS
+    elif (invariant := find_invariant_id(first)) in (Converged.id, WorkloadsServe.id):
+        remedy = remedies.BY_PROPERTY[invariant]
+    else:
+        remedy = remedies.CHECK_END_STATE
     return _build_blame(evidence, first, Cause(remedy=remedy), evidence.end.at)
 
 

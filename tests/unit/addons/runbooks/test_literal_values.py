@@ -97,7 +97,7 @@ def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
     [
         ("out-of-five.sh", PASSED, ""),
         ("in-fourth-reachable.md", PASSED, ""),
-        ("in-fourth.md", FAILED, "writes stop for"),
+        ("in-fourth.md", FAILED, "acknowledged no writes for"),
     ],
 )
 def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, verdict: str, why: str) -> None:
