@@ -47,7 +47,7 @@ def test_interrupted_replacement_finishes_on_rerun(injection_point):
 
 def test_long_interruption_between_kicks_loses_sb_quorum_but_no_data():
     """The old pod cannot restart after its nb server has left, and the two-member sb still needs its vote."""
-    command = ("replace", *REPLACE, "--accept-stall")
+    command = ("replace", *REPLACE, "--accept-stall", "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
     result = ovnswap("rehearse", *command, *at("from sb:before:operator-dies", *command))
     assert result.exit_code == 1
     assert re.search(r"outcome: unsafe: P2: .*sb lost quorum", result.stdout), "--accept-stall does not cover the kicks"
