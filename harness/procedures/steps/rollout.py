@@ -773,7 +773,7 @@ class ScaleIn(Scale):
             for pod in rollout_order.scale_in_victims(view, workload):
                 if pod.node is not None and pod.address not in view.node_ips:
                     executor.annotate_pod(pod.name, rollout_order.DELETION_COST, str(rollout_order.DELETE_FIRST_COST))
-        super().act(executor, view)
+        Scale.act(self, executor, view)  # super() would reject the wrapper that a mutant passes as self.
 
     def pending(self, view: ClusterView) -> str | None:
         """Return None once the extra pod is deleted, or else a description of the wait.

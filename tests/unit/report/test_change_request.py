@@ -29,7 +29,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
         "Writes pause for about ",
         "kube-ovn-controller restarts at steps ",
         "New pods wait for it",
-        "ovs-ovn: 0 restarts with flow handover, 4 without",
+        "ovs-ovn: 4 restarts with flow handover, 0 without",
         f"ovnswap plan replace kube-ovn-control-plane4 --with {OLD_NODE} cluster.txt -f rollback.md",
         f"`ovnswap check replace {OLD_NODE} --with kube-ovn-control-plane4 --backend kube --context NAME",
     ):

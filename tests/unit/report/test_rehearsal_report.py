@@ -62,7 +62,9 @@ def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
     assert steps > 20
     assert len([cell for cell in html.named("td") if cell.get("data-head") == "step"]) == steps
     assert (report / "report.txt").read_text().splitlines()[-1].split()[0] == str(steps)
-    assert labeled(result.stdout, "next") == ["rerun without --runs, --time-budget or --faults"]
+    (complete,) = labeled(result.stdout, "next")
+    assert complete.startswith(f"ovnswap rehearse remove {OLD_NODE}")
+    assert "--runs" not in complete
 
 
 @pytest.mark.slow

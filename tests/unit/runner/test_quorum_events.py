@@ -27,7 +27,7 @@ from tests.support.views import healthy
 
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 TIMER_PHASE = 5.0
-REMOVAL = Case(PlanRequest("documented", "remove", B))
+REMOVAL = Case(PlanRequest("documented", "remove", B), ClusterSpec(versions=V1_13_OVS_3_1))
 
 
 @pytest.fixture(params=["sim", pytest.param("ovsdb", marks=pytest.mark.real_ovsdb)])
