@@ -42,7 +42,7 @@ from harness.rehearsal.verdict import RunFindings, give_verdict
 from harness.report.scenario_runs import current_log
 from harness.report.switch_text import format_run_restarts
 from harness.runner import Pace
-from harness.runner.judge import Judgement
+from harness.runner.evaluation import Evaluation
 from harness.runner.session import CLOCK_RESOLUTION as CLOCK_RESOLUTION  # noqa: PLC0414
 
 if TYPE_CHECKING:
@@ -169,7 +169,7 @@ def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[
 
 def non_exempt_violations(outcome: Outcome) -> list[Violation]:
     """Return the violations that :func:`assert_end` reports by default."""
-    return [*outcome.judge(current_log().max_stall).violations]
+    return [*outcome.evaluate(current_log().max_stall).violations]
 
 
 def assert_end(outcome: Outcome, *, max_stall: float | None = None, accept: Collection[str] = ()) -> None:
@@ -187,10 +187,10 @@ def assert_end(outcome: Outcome, *, max_stall: float | None = None, accept: Coll
         raise BadInput(f"max_stall={max_stall!r} is invalid", todo="pass a number of seconds, such as max_stall=30")
     if accept:
         _check_property_ids(outcome, accept)
-    judgement = outcome.judge(current_log().max_stall if max_stall is None else max_stall)
-    violations = [violation for violation in judgement.violations if violation.invariant not in accept]
+    evaluation = outcome.evaluate(current_log().max_stall if max_stall is None else max_stall)
+    violations = [violation for violation in evaluation.violations if violation.invariant not in accept]
     if violations:
-        raise AssertionError(_explain_violations(outcome, violations, judgement))
+        raise AssertionError(_explain_violations(outcome, violations, evaluation))
     if len(outcome.history.acknowledged(Database.NB)) < MIN_WRITES:
         raise AssertionError(_explain_too_few_writes(outcome))
     assert outcome.history.acknowledged(Database.SB), "none of the client's rows reached sb through ovn-northd"
@@ -202,11 +202,11 @@ def _check_property_ids(outcome: Outcome, property_ids: Collection[str]) -> None
         raise ValueError(f"expected one or more of the property IDs {', '.join(known)}, not {property_ids!r}")
 
 
-def _explain_violations(outcome: Outcome, violations: Sequence[Violation], judgement: Judgement) -> str:
+def _explain_violations(outcome: Outcome, violations: Sequence[Violation], evaluation: Evaluation) -> str:
     _, reasons = give_verdict(RunFindings.from_problems([str(violation) for violation in violations]))
     # Another violation usually explains a stall too.
-    if judgement.outages and violations[0] == judgement.outages[0].violation:
-        explanation = outcome._session.explain_stall(outcome.history, judgement.outages[0])
+    if evaluation.outages and violations[0] == evaluation.outages[0].violation:
+        explanation = outcome._session.explain_stall(outcome.history, evaluation.outages[0])
     else:
         during_run = [violation for violation in violations if violation.at is not None]
         explanation = outcome._session.explain(during_run, reasons)

@@ -39,3 +39,9 @@ def faults_of_0_6() -> Iterator[None]:
     """Pin the default faults for a whole test file, so that a new fault does not change its sampled runs."""
     with use_default_faults(FAULTS_OF_0_6):
         yield
+
+
+@pytest.fixture
+def without_start_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Skip the simulation before ``apply``, to test a run whose damage it did not predict."""
+    monkeypatch.setattr("harness.operations.replan.add_start_checks", lambda _request, plan, *_, **__: plan)

@@ -12,7 +12,7 @@ from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor
 from harness.procedures.plan import Plan
 from harness.runner import RunResult
-from harness.runner.judge import Judgement, StallLimit, judge_run
+from harness.runner.evaluation import Evaluation, StallLimit, evaluate_run
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +42,10 @@ class Outcome:
         """
         return max(map(self.history.longest_stall, DATABASES if database is None else [database]))
 
-    def judge(self, max_stall: float | None) -> Judgement:
+    def evaluate(self, max_stall: float | None) -> Evaluation:
         """Check the run. The stall limit ``max_stall``, or else the default one, applies until the first fault."""
         limit = StallLimit(max_stall, until=self.monitor.context.first_fault_at)
-        return judge_run(self._session.observer, self.end, self.history, limit)
+        return evaluate_run(self._session.observer, self.end, self.history, limit)
 
 
 def read_end_state(executor: LabExecutor, plan: Plan, history: History | None) -> EndState:

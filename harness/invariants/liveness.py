@@ -95,7 +95,7 @@ def _convergence_problems(view: ClusterView, database: Database) -> list[str]:
 class Terminates(Invariant):
     """Checks that the procedure completes or is refused. A refusal is only acceptable if nb and sb have a leader.
 
-    :func:`harness.runner.judge.judge_run` checks the limit on write stalls, because the caller can state another one.
+    :mod:`harness.runner.evaluation` checks the limit on write stalls, because the caller can state another one.
     """
 
     id = "L2"

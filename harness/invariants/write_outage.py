@@ -26,6 +26,11 @@ class WriteOutage(NamedTuple):
     lost_quorum_at: float | None
 
     @property
+    def at(self) -> float:
+        """The time of the quorum loss, or else the start of the stall."""
+        return self.start if self.lost_quorum_at is None else self.lost_quorum_at
+
+    @property
     def violation(self) -> Violation:
         if self.lost_quorum_at is not None:
             text = f"{self.database} lost quorum at {format_clock(self.lost_quorum_at)}"

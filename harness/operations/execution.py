@@ -23,9 +23,9 @@ from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
 from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
+from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
 from harness.runner.final_write import await_service
 from harness.runner.journal import FileJournal
-from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import MonitoredExecutor

@@ -24,7 +24,7 @@ from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.old_files import faulty_nodes
-from harness.runner.judge import NO_STALL_LIMIT, Judgement, StallLimit, judge_run
+from harness.runner.evaluation import NO_STALL_LIMIT, Evaluation, StallLimit, evaluate_run
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import Observer, check_files, end_state, last_copies
 from harness.util.tagged_text import find_tag, tag
@@ -182,12 +182,12 @@ class Oracle:
         has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
         tolerance = Forecast.from_view(end.view).worst_margin if has_leaders else -1
         self.ends_without_quorum = tolerance < 0
-        judgement = self._judge(end, history)
-        if any(violation.invariant == "M2" for violation in judgement.invalid):
+        evaluation = self._evaluate(end, history)
+        if any(violation.invariant == "M2" for violation in evaluation.invalid):
             return RunFindings(is_void=True)
-        if judgement.unsafe:
-            self.leftovers = _format_violations([found for found in judgement.incomplete if found.at is None])
-            return RunFindings(unsafe=_format_violations(judgement.unsafe))
+        if evaluation.unsafe:
+            self.leftovers = _format_violations([found for found in evaluation.incomplete if found.at is None])
+            return RunFindings(unsafe=_format_violations(evaluation.unsafe))
         if self.interim_violations:
             return RunFindings(leftovers=_format_violations(self.interim_violations))
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
@@ -209,38 +209,38 @@ class Oracle:
             if self._changed:
                 reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
             return RunFindings(stop=(reason,))
-        return self._check_final_state(end, judgement, history, plan)
+        return self._check_final_state(end, evaluation, history, plan)
 
     def _check_final_state(
-        self, end: EndState, judgement: Judgement, history: History | None, plan: Callable[[], Plan]
+        self, end: EndState, evaluation: Evaluation, history: History | None, plan: Callable[[], Plan]
     ) -> RunFindings:
         """Return the findings of a safe run that had to finish."""
         problems = partial_heal.problems(end.view, self.unhealed_nodes) or _format_violations(
-            self._end_state_violations(judgement, history)
+            self._end_state_violations(evaluation, history)
         )
         if not problems:
-            problems = _format_violations([*judgement.invalid, *self._check_idempotence(plan)])
-        if not problems and judgement.outages:
-            self.outage = judgement.outages[0]
+            problems = _format_violations([*evaluation.invalid, *self._check_idempotence(plan)])
+        if not problems and evaluation.outages:
+            self.outage = evaluation.outages[0]
             problems = _format_violations([self.outage.violation])
         if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._new_node, problems):
             return RunFindings(stop=explained)
         return RunFindings(leftovers=problems)
 
-    def _judge(self, end: EndState, history: History | None) -> Judgement:
-        return judge_run(self.observer, end, history, NO_STALL_LIMIT if self.context.hits else self._limit)
+    def _evaluate(self, end: EndState, history: History | None) -> Evaluation:
+        return evaluate_run(self.observer, end, history, NO_STALL_LIMIT if self.context.hits else self._limit)
 
-    def _end_state_violations(self, judgement: Judgement, history: History | None) -> Sequence[Violation]:
+    def _end_state_violations(self, evaluation: Evaluation, history: History | None) -> Sequence[Violation]:
         """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""
 
         def has_end_state() -> bool:
             return not self.monitor.at_end(self._read_end_state(history), (Grade.ORDER,))
 
-        if self._last != "done" or not judgement.incomplete:
-            return judgement.incomplete
+        if self._last != "done" or not evaluation.incomplete:
+            return evaluation.incomplete
         with suppress(WaitTimeout):  # A pod that a liveness probe killed may still be restarting.
             self._lab.wait(has_end_state, CONVERGENCE_TIMEOUT, "the expected end state")
-        return self._judge(self._read_end_state(history), history).incomplete
+        return self._evaluate(self._read_end_state(history), history).incomplete
 
     def _check_idempotence(self, plan: Callable[[], Plan]) -> list[Violation]:
         """Check that planning a finished procedure again finds nothing to do.

@@ -18,7 +18,7 @@ from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitVoter
 from harness.procedures.steps.client_ports import probe_until_open
-from harness.runner.judge import StallLimit, judge_run
+from harness.runner.evaluation import StallLimit, evaluate_run
 from harness.runner.session import MonitoredExecutor, end_state
 from harness.util.tagged_text import find_tag
 
@@ -107,10 +107,10 @@ def check_end_state(
     port_probes = probe_until_open(executor) if finished else ()
     end = replace(_read_end_state(executor, plan, history), before=session.before, port_probes=port_probes)
     end = replace(end, defers_ovs_restart=defers_ovs_restart or plan.defers_ovs_restart, later_history=later_history)
-    judgement = judge_run(session.observer, end, history, limit)
+    evaluation = evaluate_run(session.observer, end, history, limit)
     change = _find_unfinished_change(plan)
     exempt = _list_properties_of_change(plan) if change is not None else ()
-    found = (*judgement.unsafe, *(judgement.incomplete if finished else ()))
+    found = (*evaluation.unsafe, *(evaluation.incomplete if finished else ()))
     # The violations during the run come first, because they usually explain those of the end state.
     found = tuple(sorted((v for v in found if v.invariant not in exempt), key=lambda v: v.at is None))
     lost = tuple(v.text for v in found if v.invariant == NoLostWrite.id and v.at is None and history is not None)
@@ -127,7 +127,7 @@ def check_end_state(
         unchecked_databases=_find_unchecked_databases(end),
         unfinished_change=change,
         unchecked_ports=describe_unchecked_ports(end.view, end.port_probes),
-        outages=judgement.outages,
+        outages=evaluation.outages,
     )
 
 

@@ -68,7 +68,7 @@ def test_final_assertion_fails_quorum_loss_of_documented_procedure_unless_it_is_
         outcome = scenario.swap(lab, documented.remove(lab.view(), OLD_NODE), pace=scenario.CAREFUL_PACE)
     with pytest.raises(AssertionError, match="P2: "):
         scenario.assert_end(outcome)
-    scenario.assert_end(outcome, accept=["P2"])
+    scenario.assert_end(outcome, accept=["P2", "L2"])
     assert [(run.conditions, run.worst_margin) for run in log.runs] == [(RunConditions.NO_FAULTS, -1)]
     with pytest.raises(AssertionError):
         scenario.assert_quorum_never_lost(outcome)

@@ -43,7 +43,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
 from harness.invariants import NoLostWrite, Violation
 from harness.report.page.svg import format_time
-from harness.runner.judge import StallLimit
+from harness.runner.evaluation import StallLimit
 from harness.util.phrases import count_noun
 
 WARM_UP_SECONDS = 60.0
@@ -509,9 +509,9 @@ def _find_failures(
     for message in (*lost, *result.end.violations):
         if not is_tidiness_violation(message):
             yield ControllerFailure("unsafe", message, last)
-    for outage in sorted(result.end.outages, key=lambda outage: outage.start):
-        at = outage.start if outage.lost_quorum_at is None else outage.lost_quorum_at
-        yield ControllerFailure("unsafe", str(outage.violation), _describe_last_change(changes, at), outage.seconds, at)
+    for outage in sorted(result.end.outages, key=lambda outage: (outage.at, outage.database.value)):
+        cause = _describe_last_change(changes, outage.at)
+        yield ControllerFailure("unsafe", str(outage.violation), cause, outage.seconds, outage.at)
     for meta in nodes:
         if "deletionTimestamp" in meta:
             finalizers = ", ".join(meta["finalizers"])

@@ -31,8 +31,8 @@ from harness.report.status import IncompleteChange, build_status_report
 from harness.report.text import status_lines
 from harness.report.wording import format_margins
 from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
+from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
 from harness.runner.final_write import await_service
-from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, Observer
 from harness.tape import Tape

@@ -30,6 +30,7 @@ from harness.cli.options.stubs import select_stubs, stub_option
 from harness.cli.options.values import OptionGroup
 from harness.cli.output import check_writable, print_message, write
 from harness.cluster import ClusterView
+from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
@@ -107,6 +108,7 @@ def lint(context: click.Context, /, **_: object) -> None:
     source = ClusterSource.from_context(context)
     if source.stated_file:  # Check the runbook against that file, as if it were an argument.
         source = replace(source, backend=None, files=(source.stated_file,), unnamed=False)
+    source = _start_before_upgrade(source, content)
     warn_unchecked_rollback(content, options.file)
     with parsing_file(options.file):
         procedures, findings, releases = _read_or_run(context, source, content, options)
@@ -120,6 +122,18 @@ def lint(context: click.Context, /, **_: object) -> None:
         text = "\n".join(report.format_lint_report(procedures, findings, releases, reason))
     write(text, options.path)
     context.exit(code)
+
+
+def _start_before_upgrade(source: ClusterSource, content: bytes) -> ClusterSource:
+    """Return a source on the previous release if the file installs the default one, and the user has stated none.
+
+    On the default release, that upgrade would change nothing, and pass although the lab cannot simulate it.
+    """
+    *_, previous, newest = NEWEST_KUBE_OVN
+    installs_default = re.search(rb"(?s)\bhelm\b.*" + re.escape(newest.removeprefix("v")).encode(), content)
+    if source.options.kube_ovn or source.files or not installs_default:
+        return source
+    return replace(source, options=replace(source.options, kube_ovn=previous))
 
 
 def _read_or_run(

@@ -18,8 +18,8 @@ from harness.rehearsal.durations import MAX_SIMULATED_MEMBERS, MAX_SIMULATED_MIB
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.runner import Pace, Progress
 from harness.runner.end_check import check_end_state, wait_until_settled
+from harness.runner.evaluation import StallLimit
 from harness.runner.final_write import await_service
-from harness.runner.judge import StallLimit
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape
 

@@ -38,7 +38,7 @@ def find_longest_stall(history: History) -> Stall:
 
 
 def select_stall(history: History, outage: WriteOutage | None) -> Stall:
-    """Return the stall that explains ``outage``, or the longest one if that is None."""
+    """Return the stall that explains ``outage``, or else the longest one."""
     longest = find_longest_stall(history.without_backoff())
     if outage is None:
         return longest

@@ -443,7 +443,7 @@ for pause in (100, 1e6):
         ask("DELETE", f"{pods}/{pod['metadata']['name']}")
     time.sleep(pause)
 """
-    outages = [entry for entry in runs(text).reasons if entry.words.startswith("sb ")]
+    outages = [entry for entry in runs(text).reasons if entry.words.startswith("P2: sb ")]
     assert [round((entry.at - outages[0].at) / 100) for entry in outages] == [0, 1]
     assert all(entry.seconds < 60 for entry in outages)
 

@@ -25,7 +25,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, AwaitVoter, SetAside
 from harness.report.plan_script import required_functions, step_calls, variable_assignments
 from harness.runner.end_check import check_end_state, wait_until_settled
-from harness.runner.judge import NO_STALL_LIMIT
+from harness.runner.evaluation import NO_STALL_LIMIT
 from harness.runner.runner import run
 from harness.runner.session import MonitoredExecutor
 from harness.tape import Tape

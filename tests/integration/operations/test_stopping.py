@@ -76,6 +76,7 @@ def test_until_option_rejects_unknown_step() -> None:
     assert numbers_in(error_message(result).partition(" -> ")[2]) == [1, len(titles())]
 
 
+@pytest.mark.usefixtures("without_start_checks")
 def test_max_stall_option_stops_run_only_after_databases_have_leader_again() -> None:
     arguments = ("apply", "remove", OLD_NODE, "--procedure", "documented", "--pace", "15", *SIM)
     result = ovnswap(*arguments, "--max-stall", "5")

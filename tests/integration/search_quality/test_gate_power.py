@@ -204,7 +204,7 @@ def test_mutation_is_translated_to_matching_step_in_plan_for_other_cluster() -> 
     keep = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("KeepPodForLast"))
     assert (
         clusters.translate_mutation(f"drop {keep}", default_cluster.plan, first.plan)
-        == "drop KeepPodForLast(kube-ovn-control-plane, True)"
+        == "drop KeepPodForLast(kube-ovn-control-plane)"
     )
     assert clusters.translate_mutation(f"drop {keep}", default_cluster.plan, dead.plan) == ""
 

@@ -52,7 +52,17 @@ def test_apply_writes_html_report(tmp_path: Path) -> None:
 def test_report_shows_quorum_loss_of_completed_run(tmp_path: Path) -> None:
     page = tmp_path / "run.html"
     result = ovnswap(
-        "apply", "remove", OLD_NODE, *SIM, "--procedure", "documented", "--pace", "15", "--report", str(page)
+        "apply",
+        "remove",
+        OLD_NODE,
+        *SIM,
+        "--procedure",
+        "documented",
+        "--accept-stall",
+        "--pace",
+        "15",
+        "--report",
+        str(page),
     )
     assert result.exit_code == ExitCode.OK
     html = page.read_text()
@@ -119,7 +129,7 @@ def prepared(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[LabExecutor
 
 
 @pytest.fixture
-def closed(monkeypatch: pytest.MonkeyPatch) -> list[object]:
+def closed(monkeypatch: pytest.MonkeyPatch, without_start_checks: None) -> list[object]:
     """Return a list that records each simulated lab when it is closed."""
     closed_labs: list[object] = []
     close = SimulatedExecutor.close
@@ -195,10 +205,22 @@ def test_apply_is_deterministic_for_same_seed() -> None:
 
 def test_apply_reports_quorum_loss_of_documented_procedure() -> None:
     report = json.loads(
-        ovnswap("apply", "remove", OLD_NODE, "--procedure", "documented", "--pace", "15", *SIM, "-o", "json").stdout
+        ovnswap(
+            "apply",
+            "remove",
+            OLD_NODE,
+            "--procedure",
+            "documented",
+            "--accept-stall",
+            "--pace",
+            "15",
+            *SIM,
+            "-o",
+            "json",
+        ).stdout
     )
     assert report["lowestMargin"]["nb"] < 0
-    assert report["client"]["nb"]["longestStallSeconds"] > 10
+    assert report["client"]["sb"]["longestStallSeconds"] > 10
     assert report["clusterSeconds"] > 15 * 15, "--pace should add 15 pauses of 15 s each"
 
 
@@ -346,6 +368,7 @@ def test_apply_fails_if_acknowledged_rows_are_lost(prepared) -> None:
     assert labeled(result.stdout, "LOST")[0].split("; ")[0] in error_message(result)
 
 
+@pytest.mark.usefixtures("without_start_checks")
 def test_apply_reports_rows_as_unchecked_if_database_has_no_leader() -> None:
     """Without ``--pace``, the documented procedure leaves nb without a leader for some seeds."""
     for seed in range(1, 30):

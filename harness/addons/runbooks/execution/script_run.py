@@ -76,10 +76,10 @@ from harness.rehearsal.verdict import (
     give_verdict,
     is_safety_violation,
 )
+from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
 from harness.runner.explain.known_issues import KnownIssues, find_known_issues
 from harness.runner.explain.remedies import KICK_FROM_BOTH
 from harness.runner.explain.stalls import select_stall
-from harness.runner.judge import NO_STALL_LIMIT, StallLimit
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail

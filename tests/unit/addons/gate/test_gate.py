@@ -217,7 +217,7 @@ def test_empty_result_does_not_pass(passed: GateResult) -> None:
 
 
 def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.runner.judge.MAX_STALL_SECONDS", 0.5)
+    monkeypatch.setattr("harness.runner.evaluation.MAX_STALL_SECONDS", 0.5)
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     run = result.failures[0].shortest_run

@@ -24,7 +24,7 @@ from harness.procedures.steps import Step
 from harness.rehearsal import single_run
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.waiver import find_waived_steps
-from harness.runner import judge
+from harness.runner import evaluation
 from tests.support.cli import ovnswap
 from tests.support.gate import SINGLE_RUN
 
@@ -50,7 +50,7 @@ def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> Ru
 @pytest.mark.slow
 def test_waiver_covers_quorum_loss_and_stall_of_its_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     limit = 10.0  # The plan's stall is below the default limit, so it would pass without a waiver.
-    monkeypatch.setattr(judge, "MAX_STALL_SECONDS", limit)
+    monkeypatch.setattr(evaluation, "MAX_STALL_SECONDS", limit)
     summary = run_removal_from_two_members(list)
     assert summary.verdict is Verdict.DONE
     assert summary.without > 0

@@ -1,7 +1,7 @@
 """Decide whether a run left a cluster on which clients can work.
 
 Scenarios, rehearsals, the gate, the simulation before ``check`` and ``apply``, and ``apply`` itself all call
-:func:`judge_run`. Call :func:`harness.runner.final_write.await_service` first, while the client still writes.
+:func:`evaluate_run`. Call :func:`harness.runner.final_write.await_service` first, while the client still writes.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ NO_STALL_LIMIT = StallLimit(until=-math.inf)
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class Evaluation:
     """Everything that is wrong with a run. The run passes if :attr:`violations` is empty.
 
     Attributes:
@@ -61,14 +61,14 @@ class Judgement:
         return (*self.unsafe, *self.incomplete, *self.invalid, *(outage.violation for outage in self.outages[:1]))
 
 
-def judge_run(observer: Observer, end: EndState, history: History | None, limit: StallLimit) -> Judgement:
+def evaluate_run(observer: Observer, end: EndState, history: History | None, limit: StallLimit) -> Evaluation:
     """Check the run that ``observer`` has watched, the state ``end`` that it left, and the client's ``history``."""
 
     def find_violations(grade: Grade) -> tuple[Violation, ...]:
         return (*observer.monitor.violations_with_grade(grade), *observer.monitor.at_end(end, (grade,)))
 
     outages = _find_outages(observer, history, limit) if history is not None else ()
-    return Judgement(
+    return Evaluation(
         unsafe=find_violations(Grade.SAFETY),
         incomplete=find_violations(Grade.ORDER),
         invalid=find_violations(Grade.RUN),

@@ -1,6 +1,6 @@
 """Every route fails each kind of damage for the right reason, and passes its harmless variant.
 
-The inputs are in ``tests/support/judge_inputs.py``. No damage needs an injected fault.
+The inputs are in ``tests/support/damage_inputs.py``. No damage needs an injected fault.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from harness.addons.lab.sandbox import bubblewrap
 from harness.cluster import Versions
 from harness.procedures.steps import CONTROLLER
 from tests.support.cli import ovnswap
-from tests.support.judge_inputs import DAMAGES, FOURTH, MEMBERS, NON_MEMBERS, OVS, build_plan, build_script
+from tests.support.damage_inputs import DAMAGES, FOURTH, MEMBERS, NON_MEMBERS, OVS, build_plan, build_script
 from tests.support.lab.session import needs_kubectl
 from tests.support.operations.operators import Operators
 from tests.support.operations.synchronous_probe import use_synchronous_probe
@@ -135,7 +135,7 @@ def run_observe_in_project(case: Case) -> list[str]:
     (case.folder / "test_stall.py").write_text(
         "from harness import scenario\n"
         "from harness.cluster import Versions\n"
-        "from tests.support.judge_inputs import DAMAGES\n"
+        "from tests.support.damage_inputs import DAMAGES\n"
         "def test_stall(ovn):\n"
         f"    cluster = scenario.cluster(ovn, members=3, versions={VERSIONS!r})\n"
         "    with scenario.observe(cluster) as observation:\n"
@@ -162,7 +162,7 @@ def write_procedure(case: Case) -> str:
     module = f"judged_{case.damage.replace('-', '_')}_{'harmful' if case.is_harmful else 'harmless'}"
     (case.folder / f"{module}.py").write_text(
         "from harness import resumable\n"
-        "from tests.support.judge_inputs import build_plan\n"
+        "from tests.support.damage_inputs import build_plan\n"
         "@resumable\n"
         "def remove(view, name):\n"
         f"    return build_plan(view, name, {case.damage!r}, is_harmful={case.is_harmful})\n"

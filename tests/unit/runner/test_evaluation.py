@@ -1,4 +1,4 @@
-"""The rules of the judge that the table of routes in tests/integration/test_judge_table.py does not cover."""
+"""The rules of evaluate_run that the table of routes in tests/integration/test_damage_table.py does not cover."""
 
 import re
 import shlex
@@ -134,8 +134,8 @@ def test_workload_may_be_unready_while_all_its_nodes_are_down(lab):
 
 def test_guarded_plan_passes_with_default_limit(lab):
     outcome = scenario.swap(lab, guarded.replace(lab.view(), FIRST, SPARE))
-    assert outcome.judge(None).violations == ()
-    assert outcome.judge(0.5).violations[0].invariant == "L2"
+    assert outcome.evaluate(None).violations == ()
+    assert outcome.evaluate(0.5).violations[0].invariant == "L2"
 
 
 @pytest.mark.parametrize("workload", [f"deployment/{CONTROLLER}", "daemonset/ovs-ovn"])
