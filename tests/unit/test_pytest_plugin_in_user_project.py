@@ -85,7 +85,7 @@ def test_pytest_fails_and_lists_all_problems_if_no_backend_can_run(project, monk
     assert result.ret == pytest.ExitCode.TESTS_FAILED
     assert all(need in result.stderr.str() for need in ("kind: lacks A", "kind: lacks B", "ovsdb: lacks C"))
     assert project.runpytest_inprocess("--ovn-backend", "kind", "--collect-only").ret == pytest.ExitCode.OK
-    assert project.runpytest_inprocess("--ovn-backend", "kind,sim").ret == pytest.ExitCode.OK
+    assert project.runpytest_inprocess("--ovn-backend", "kind,sim").ret == pytest.ExitCode.TESTS_FAILED
 
 
 def test_kind_backend_reports_every_missing_requirement(monkeypatch, tmp_path) -> None:

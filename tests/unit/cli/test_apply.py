@@ -400,9 +400,9 @@ def test_ctrl_c_during_step_reports_step_and_closes_lab(prepared, closed: list[o
     report = json.loads(result.stdout)
     assert report["outcome"] == "interrupted"
     assert report["steps"][-1]["outcome"] == "begun"
+    assert closed == labs
     titles = titles_of("remove", OLD_NODE, *SIM)
     assert numbers_in(error_of(result, Interrupted).seen) == [titles.index("pause ovn-central"), len(titles)]
-    assert closed == labs
 
 
 def test_ctrl_c_during_status_query_closes_lab(prepared, closed: list[object]) -> None:

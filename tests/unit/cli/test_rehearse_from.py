@@ -487,5 +487,5 @@ def test_size_options_conflict_with_from_option(option: str) -> None:
 def test_lab_spec_reports_assumed_software_versions() -> None:
     derived = cluster_spec.spec_from_files(PASTED, ClusterOptions())
     assert derived.spec.versions == TODAY
-    assert any(mentions(text, "v1.13.15") for text in derived.assumptions)
+    assert any(mentions(text, TODAY.kube_ovn) for text in derived.assumptions)
     assert any(mentions(text, "nb 4984", "nb d64b") for text in derived.assumptions)
