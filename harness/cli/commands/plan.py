@@ -90,7 +90,11 @@ def _plan(
     files, max_stall = (snapshot.files or {}).get, read_max_stall(context)
     # Users request the documented procedure to read or test its commands, so its problems are only warnings here.
     is_advisory = new_plan.procedure == ProcedureName.DOCUMENTED
-    new_plan = add_start_checks(request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory)
+    # A guarded plan in JSON can run only through apply, which simulates it, so scripts need not wait for that here.
+    if form != "json" or new_plan.procedure != ProcedureName.GUARDED:
+        new_plan = add_start_checks(
+            request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory
+        )
     if commands or form in ("sh", "md"):
         check_restore_export(new_plan)
     new_plan = replace(new_plan, lab=_select_recorded_releases(context, snapshot.view))

@@ -104,7 +104,7 @@ def test_saved_plan_is_rehearsed_in_copy_of_its_cluster_and_result_is_saved(plan
     assert checked.exit_code == ExitCode.FAILED, "three runs are only a partial rehearsal"
     assert numbers_in(checked.stdout)[:2] == [3, data["runsThereAre"]]
     assert mentions(checked.stdout, "crash", "operator-dies"), "only these faults were tried"
-    assert mentions(error_message(checked), "--runs 3", "--report DIR")
+    assert mentions(error_message(checked), "--runs", "--faults", "--report DIR")
 
 
 def test_lab_omits_node_object_that_cluster_lacks(tmp_path: Path) -> None:

@@ -127,9 +127,10 @@ def promised_stalls(*options: str) -> list[int]:
 def test_promised_stall_is_that_of_printed_commands(monkeypatch) -> None:
     """These commands restart the leader's pod without moving leadership first, so writes wait for an election."""
     rewrite_commands(monkeypatch, lambda command: "true" if "transfer-leadership" in command else command)
-    runner, runbook = promised_stalls(), promised_stalls("-o", "md")
+    releases = "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1"
+    runner, runbook = promised_stalls(*releases), promised_stalls(*releases, "-o", "md")
     assert max(runbook) > max(runner) + 2
-    assert promised_stalls("--commands") == runbook
+    assert promised_stalls(*releases, "--commands") == runbook
 
 
 def test_no_stall_is_promised_if_commands_do_not_finish(monkeypatch) -> None:

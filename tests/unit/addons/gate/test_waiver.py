@@ -39,7 +39,7 @@ def add(view, name):
 
 
 def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> RunSummary:
-    """Run the guarded plan, which loses quorum and stalls writes for 12 s, with its steps changed by ``edit``."""
+    """Run the guarded plan, which loses quorum and stalls writes for over 5 s, with its steps changed by ``edit``."""
     subject = replace(built_in_subjects("guarded:remove", (2,))[0], accept_stall=True)
     variant = subject.select_clusters()[3]
     plan = subject.plan(variant)[0]
@@ -49,7 +49,7 @@ def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> Ru
 
 @pytest.mark.slow
 def test_waiver_covers_quorum_loss_and_stall_of_its_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    limit = 10.0  # The plan's stall is below the default limit, so it would pass without a waiver.
+    limit = 5.0  # The plan's stall is below the default limit, so it would pass without a waiver.
     monkeypatch.setattr(evaluation, "MAX_STALL_SECONDS", limit)
     summary = run_removal_from_two_members(list)
     assert summary.verdict is Verdict.DONE
