@@ -12,6 +12,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate import comparison
 from harness.addons.gate.cluster_matrix import (
     FIRST,
@@ -415,8 +416,8 @@ def test_force_color_does_not_enable_cursor_movement() -> None:
 @pytest.mark.parametrize("gate", [gate_plan, gate_runbook])
 def test_gate_reports_other_release_on_which_procedure_is_skipped(gate) -> None:
     (subject,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "repair-file.sh").read_bytes(), "repair-file.sh")
-    others = tuple(replace(VERSION_PROFILES[0], kube_ovn=release) for release in ("v1.15.9", "v1.14.41"))
-    settings = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1])
+    others = tuple(replace(V1_13_OVS_3_1, kube_ovn=release) for release in ("v1.15.9", "v1.14.41"))
+    settings = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=(V1_13_OVS_3_1,))
     result = gate(subject, replace(settings, other_profiles=others))
     assert [variant.versions for variant, _ in result.skipped_variants if variant.versions in others] == [others[0]]
     assert [run.versions for run in result.other_releases] == [others[1]]

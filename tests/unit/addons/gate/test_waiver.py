@@ -98,11 +98,11 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
     monkeypatch.syspath_prepend(tmp_path)
     gate = ovnswap("gate", "late_clients:add", "--members", "4", *QUICK, "--runs", "2", "--report", "reports")
     assert (gate.exit_code, "L2" in gate.stdout) == (1, True)
-    assert ElementTree.parse("reports/junit.xml").find(".//testcase[@name='write stall']/failure") is not None
+    assert "L2" in ElementTree.parse("reports/junit.xml").find(".//testcase/failure").text
     command = next(line for line in gate.stdout.splitlines() if line.startswith("next: ovnswap rehearse"))
     arguments = shlex.split(command)[2:]
     replay = ovnswap(*arguments)
-    assert (replay.exit_code, "L2" in replay.stderr) == (1, True)
+    assert (replay.exit_code, "L2" in replay.stdout) == (1, True)
     arguments.remove("--no-faults")
     rehearsal = ovnswap(*arguments, "--faults", "clock", "--jobs", "1", "--runs", "1")
     assert (rehearsal.exit_code, "L2" in rehearsal.stderr) == (1, True)
