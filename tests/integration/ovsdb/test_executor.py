@@ -41,6 +41,7 @@ def create_executor() -> Iterator[ExecutorFactory]:
     executors: list[OvsdbExecutor] = []
 
     def create(members: int = 3, spares: int = 0, *, loopback: bool = False, **options: object) -> OvsdbExecutor:
+        options.setdefault("versions", V1_13_OVS_3_1)
         executors.append(OvsdbExecutor(ClusterSpec(members=members, spares=spares, **options), loopback=loopback))  # type: ignore[arg-type]
         return executors[-1]
 

@@ -17,7 +17,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Verdict
-from harness.runner import Runner, judge
+from harness.runner import Runner, evaluation
 from harness.scenario import leader
 from harness.tape import Tape
 
@@ -85,5 +85,5 @@ def test_rehearsal_reports_backoff_but_gate_does_not_count_it(monkeypatch: pytes
     assert summary.verdict is Verdict.DONE
     assert summary.stalls[1] >= 39
     assert summary.stall_without_backoff <= 3
-    monkeypatch.setattr(judge, "MAX_STALL_SECONDS", summary.stall_without_backoff / 2)
+    monkeypatch.setattr(evaluation, "MAX_STALL_SECONDS", summary.stall_without_backoff / 2)
     assert [violation.invariant for violation in single_run.run(summary.case).violations] == ["L2"]
