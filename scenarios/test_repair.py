@@ -21,7 +21,7 @@ def test_repair_restores_damaged_member_without_stalling_writes(
     executor = support.cluster(ovn, 3, kube_ovn="v1.14.24" if fault.endswith("damaged") else "")
     node = executor.view().labelled()[1].name  # On kind, node names start with the cluster name.
     inject_initial_faults(executor, ClusterSpec(members=3, begin=((fault, node),)))
-    plan = repair(executor.view(), node)
+    plan = repair(executor.view(), node, executor.files)
     outcome = support.swap(executor, plan, pace=support.CAREFUL_PACE)
     ovn_record(stall=outcome.stall())
     support.assert_end(outcome)

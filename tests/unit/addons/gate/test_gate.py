@@ -135,7 +135,7 @@ def test_gate_is_inconclusive_without_effective_runs(passed: GateResult) -> None
 
 def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> None:
     (subject,) = subjects_from_file(exported(), "plan.md")
-    variants = subject.select_clusters(VERSION_PROFILES[:1])
+    variants = subject.select_clusters((V1_13_OVS_3_1,))
     assert {variant.members for variant in variants} == {3}
     requests = {subject.case(variant).wanted for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
