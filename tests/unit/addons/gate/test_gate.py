@@ -140,7 +140,7 @@ def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> N
     requests = {subject.case(variant).wanted for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
     assert all(entry.given is None for entry in requests), "the procedure must be replanned after an interruption"
-    assert gate_plan(subject, SINGLE_RUN).verdict == PASSED
+    assert gate_plan(subject, replace(SINGLE_RUN, profiles=(V1_13_OVS_3_1,))).verdict == PASSED
 
 
 def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() -> None:

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate._untested_releases import describe_tested_releases, find_untested_branches
 from harness.addons.gate.comparison import compare_with_baseline
 from harness.addons.gate.engine import gate_plan
@@ -18,6 +19,7 @@ from harness.addons.gate.report.text import format_metrics_line, verdict_line
 from harness.addons.gate.result import PASSED, compute_metrics
 from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import Database
+from harness.cluster.spec import TODAY
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
@@ -39,9 +41,9 @@ def add(view, name):
 
 
 def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> RunSummary:
-    """Run the guarded plan, which loses quorum and stalls writes for over 5 s, with its steps changed by ``edit``."""
+    """Run the guarded plan, which loses quorum and stalls writes for 12 s, with its steps changed by ``edit``."""
     subject = replace(built_in_subjects("guarded:remove", (2,))[0], accept_stall=True)
-    variant = subject.select_clusters()[3]
+    variant = subject.select_clusters((V1_13_OVS_3_1,))[3]
     plan = subject.plan(variant)[0]
     request = PlanRequest.from_fixed_plan(replace(plan, steps=tuple(edit(list(plan.steps)))))
     return single_run.run(replace(subject.case(variant), wanted=replace(request, accept_stall=True)))
@@ -49,7 +51,7 @@ def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> Ru
 
 @pytest.mark.slow
 def test_waiver_covers_quorum_loss_and_stall_of_its_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    limit = 5.0  # The plan's stall is below the default limit, so it would pass without a waiver.
+    limit = 10.0  # The plan's stall is below the default limit, so it would pass without a waiver.
     monkeypatch.setattr(evaluation, "MAX_STALL_SECONDS", limit)
     summary = run_removal_from_two_members(list)
     assert summary.verdict is Verdict.DONE
@@ -112,8 +114,8 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
 def test_result_names_tested_release_and_compares_whole_stall() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, SINGLE_RUN)
-    assert (result.verdict, result.tested_releases) == (PASSED, ("v1.13.15",))
-    assert "Kube-OVN v1.13.15" in verdict_line(result)
+    assert (result.verdict, result.tested_releases) == (PASSED, (TODAY.kube_ovn,))
+    assert f"Kube-OVN {TODAY.kube_ovn}" in verdict_line(result)
 
     variant = result.variants[0]
     run = single_run.run(subject.case(variant))
