@@ -201,6 +201,11 @@ def lose_state(lab, is_exempt, *, sequence=(), initial_fault=None):
     return list_violated(run.outcome)
 
 
+def remove_nb_file(lab):
+    """Remove the damaged file, which the start script of this release keeps."""
+    assert lab.cluster.set_aside(C, (NB.file,)).ok
+
+
 def elect_other_leader(lab):
     scenario.target(lab.cluster, "first")
 
@@ -428,7 +433,7 @@ ROWS = (
         pin_context("forgetful", set),
         {
             "wiped": ("P6", disk_drill(FaultKind.WIPE, *REBOOT)),
-            "damaged": ("P6", disk_drill(FaultKind.NB_DAMAGED, *REBOOT)),
+            "damaged": ("P6", disk_drill(FaultKind.NB_DAMAGED, remove_nb_file, *REBOOT)),
             "reverted": ("S9", disk_drill(FaultKind.KEEP_COPY, 30, FaultKind.STALE_DISK)),
             "full": ("S9", disk_drill(FaultKind.DISK_FULL, 20, FaultKind.CRASH, FaultKind.MEND)),
             "full at start": ("S9 M1", partial(lose_state, initial_fault=FaultKind.DISK_FULL)),

@@ -131,7 +131,7 @@ def test_grid_shows_markup_in_input_as_text() -> None:
     ("options", "outcomes"),
     [
         (("--faults", "partition,helm", "--runs", "3", "--seed", "3"), {"done"}),
-        (("--procedure", "documented", "--faults", "node-loss", "--runs", "1"), {"unsafe"}),
+        (("--procedure", "documented", "--faults", "node-loss", "--runs", "2"), {"unsafe"}),
         (("--faults", "crash,pause", "--pairs", "covering", "--schedules", "3", "--runs", "2"), {"done"}),
     ],
 )
