@@ -206,7 +206,8 @@ def test_input_without_pods_allows_deferral_only_after_complete_rollout(lab, upd
 def test_export_passes_lint_and_rehearsal(name, tmp_path):
     path = str(tmp_path / name)
     commands = [("plan", "replace", C, "--with", D, OPTION, "--backend", "sim", "-f", path)]
-    commands += [("apply" if name == "plan.json" else "lint", path), ("rehearse", path, "--no-faults")]
+    commands += [("apply", path, "--backend", "sim") if name == "plan.json" else ("lint", path)]
+    commands += [("rehearse", path, "--no-faults")]
     for command in commands:
         result = ovnswap(*command)
         assert result.exit_code == ExitCode.OK, result.output
