@@ -133,7 +133,7 @@ def test_following_fix_removes_stall_of_old_northd(tmp_path):
         return Script(path, (new,)).run(Case(SCRIPT_REQUEST, spec, seed=seed))
 
     careless = correct.replace("$appctl cluster/failure-test transfer-leadership", "true")
-    seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).stall)
+    seed, stalled = next((seed, result) for seed in range(1, 20) if (result := run(careless, seed)).outage)
     assert "cluster/failure-test transfer-leadership" in explain_script_failure(stalled).fix
     assert stalled.suspect_change in stalled.changes
     assert explain_script_failure(replace(stalled, pod_stops=())).fix == remedies.SHORTEN_STALL.text

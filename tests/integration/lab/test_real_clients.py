@@ -117,7 +117,8 @@ def test_cli_client_works_with_lab(lab: Lab, tmp_path: Path, client: str) -> Non
             failed[check] = result.stdout
     print(f"\n| {client} | " + " | ".join(f"{check}: {'no' if check in failed else 'yes'}" for check in lines) + " |")
     assert failed == {}
-    assert list(lab.server.unsupported_requests) == []
+    # The lab reports the test's own Deployment, because it does not run the commands of pods.
+    assert [request for request in lab.server.unsupported_requests if not request.startswith("deployment/web ")] == []
 
 
 @pytest.mark.parametrize("client", CONTROLLERS)
