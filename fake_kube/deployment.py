@@ -182,7 +182,7 @@ class DeploymentController(Watcher):
                 self._sync_rolling_update(deployment)
         else:
             self._sync_rolling_update(deployment)
-        # A new minReadySeconds affects only the next sync, because the ReplicaSet must first recount its pods.
+        # The ReplicaSet recounts its available pods with a new minReadySeconds, which triggers another sync.
         current = self.new_replicaset(deployment)
         if current is not None and current.min_ready_seconds != deployment.min_ready_seconds:
             current.min_ready_seconds = deployment.min_ready_seconds
@@ -217,9 +217,12 @@ class DeploymentController(Watcher):
         old = [rs for rs in self._owned_replicasets(deployment) if rs is not new and rs.replicas > 0]
         if not old:
             return
-        total = new.replicas + sum(rs.replicas for rs in old)
         min_available = deployment.replicas - deployment.max_unavailable
-        max_scale_down = total - min_available - (new.replicas - self._count_available_pods(new))
+        old_surplus = sum(rs.replicas for rs in old) - min_available
+        if old_surplus + self._count_available_pods(new) <= 0:
+            return  # Not even a stale count allows a deletion.
+        new_available = self._read_available_pods(deployment, new)
+        max_scale_down = old_surplus + new_available
         if max_scale_down <= 0:
             return
         for rs in old:
@@ -228,12 +231,27 @@ class DeploymentController(Watcher):
             if scale_down > 0:
                 max_scale_down -= scale_down
                 self._resize(deployment, rs, rs.replicas - scale_down, is_rollout=True)
-        spare = sum(self._count_available_pods(rs) for rs in (new, *old)) - min_available
+        spare = new_available + sum(self._count_available_pods(rs) for rs in old) - min_available
         for rs in old:
             scale_down = min(rs.replicas, max(0, spare))
             if scale_down > 0:
                 spare -= scale_down
                 self._resize(deployment, rs, rs.replicas - scale_down, is_rollout=True)
+
+    def _read_available_pods(self, deployment: Deployment, new: ReplicaSet) -> int:
+        """Return the number of available pods that this sync reads from the status of the ``new`` ReplicaSet.
+
+        Kubernetes writes a raised minReadySeconds to the ReplicaSet before it scales down. The ReplicaSet's recount
+        then races with the sync, and usually wins. The race is a choice only if it changes the number, because every
+        choice shifts the later ones of a saved schedule.
+        """
+        now, stale = self._api.now(), self._count_available_pods(new)
+        pods = self._api.owned_pods(new.name)
+        recounted = sum(pod.active and pod.is_available(now, deployment.min_ready_seconds) for pod in pods)
+        if recounted >= stale:
+            return stale  # The next sync uses a lowered value.
+        outcomes = (recounted, recounted, stale)
+        return outcomes[self._api.choose_index("deployment races with recount", len(outcomes))]
 
     # -- scaling, also while paused -----------------------------------------------------------------------------
 

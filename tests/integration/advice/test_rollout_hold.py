@@ -28,6 +28,7 @@ PLANNERS = {
     "remove": lambda view: guarded.remove(view, B),
     "replace": lambda view: guarded.replace(view, B, D),
 }
+VERSIONS = Versions((1, 34), "v1.15.24", "3.5.4")
 OWN_SETTINGS = {"minReadySeconds": 7, "progressDeadlineSeconds": 900}
 ABSENCE = 300.0
 """The seconds for which the operator disappears. Without a hold, Kubernetes replaces a pod about every 30 s."""
@@ -35,7 +36,7 @@ ABSENCE = 300.0
 
 @pytest.fixture
 def lab():
-    spec = ClusterSpec(members=3, spares=1, versions=Versions((1, 34), "v1.15.24", "3.5.4"))
+    spec = ClusterSpec(members=3, spares=1, versions=VERSIONS)
     with closing(Lab(spec, Tape(seed=5))) as lab:
         lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": OWN_SETTINGS})
         lab.sleep(60.0)
@@ -133,6 +134,17 @@ def test_new_plan_finishes_held_rollout_and_restores_settings(lab, tmp_path, rou
     assert ROUTES[route](Task(lab, plan, view, range(1, len(plan.steps) + 1), 3600.0, tmp_path))
     assert max(unready) == 1
     assert_finished(lab, verb)
+
+
+@pytest.mark.parametrize("verb", PLANNERS)
+def test_plan_and_its_continuation_never_race_with_recount(verb):
+    tape = Tape(seed=11)
+    with closing(Lab(ClusterSpec(members=3, spares=1, versions=VERSIONS), tape)) as lab:
+        run_until_roll(lab, verb)
+        leave_held(lab)
+        Runner(lab, PLANNERS[verb](lab.view())).run()
+    assert "kube: deployment sees spec" in tape.names
+    assert "kube: deployment races with recount" not in tape.names
 
 
 def test_script_continues_at_step_in_which_it_was_killed(lab, tmp_path):

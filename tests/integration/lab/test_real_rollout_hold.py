@@ -11,11 +11,14 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from harness.cluster import rollout_hold, saved_fields
+from tests.support.fake_kube.cluster import DefaultChoices, Lab
 from tests.support.lab import real_kubernetes
 
 pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
 
 REPLICAS = 4
+HOLD_LATER_POD = {"spec": {"paused": False, "minReadySeconds": 7200, "progressDeadlineSeconds": 7300}}
+MAX_TRIALS = 30
 
 
 @pytest.fixture(scope="module")
@@ -54,6 +57,19 @@ class Rollout:
             assert time.monotonic() < deadline, item["status"]
             time.sleep(0.05)
 
+    def count_outdated_pods(self):
+        """Wait until a pod is unavailable, and return the size of the old ReplicaSet.
+
+        The controller has then either used the stale count, or has seen the recount.
+        """
+        deadline = time.monotonic() + real_kubernetes.TIMEOUT_SECONDS
+        while self.server.get(self.path)["status"].get("availableReplicas") == REPLICAS:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        path = f"/apis/apps/v1/namespaces/default/replicasets?labelSelector=app%3D{self.name}"
+        specs = [item["spec"] for item in self.server.get(path)["items"]]
+        return next(spec["replicas"] for spec in specs if spec["template"]["spec"]["containers"][0]["image"] == "old")
+
     def _mark_pods_ready(self):
         since = (datetime.now(UTC) - timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": since}]}
@@ -78,3 +94,37 @@ def test_resume_without_hold_replaces_every_pod(server):
     rollout = Rollout(server, "resumed")
     rollout.patch({"spec": {"paused": False}})
     assert rollout.settle(available=REPLICAS, updated=REPLICAS)["spec"]["minReadySeconds"] == 30
+
+
+def hold_second_pod_on_server(server, name):
+    """Replace one pod, resume the rollout with a long minReadySeconds, and return the number of outdated pods."""
+    rollout = Rollout(server, name)
+    rollout.patch(rollout_hold.build_hold_patch(600))
+    held = rollout.settle(available=REPLICAS - 1, updated=1)
+    rollout.patch(rollout_hold.build_pause_patch(saved_fields.read(held["metadata"])))
+    rollout.settle(available=REPLICAS, updated=1)
+    rollout.patch(HOLD_LATER_POD)
+    return rollout.count_outdated_pods()
+
+
+def hold_second_pod_in_model(race):
+    lab = Lab((1, 34), DefaultChoices(deployment_races_with_recount=race), nodes="ABCD")
+    lab.central(REPLICAS)
+    lab.set_ips("new")
+    lab.clock.run(1)
+    lab.cluster.pause("ovn-central")
+    lab.clock.run(100)
+    lab.cluster.store.patch("Deployment", lab.cluster.namespace, "ovn-central", HOLD_LATER_POD)
+    lab.clock.run(100)
+    return len(lab.nodes_of("old"))
+
+
+def test_model_has_outcomes_of_race_with_raised_min_ready_seconds(server):
+    stalled, stale = hold_second_pod_in_model(0), hold_second_pod_in_model(2)
+    assert (stalled, stale) == (REPLICAS - 1, REPLICAS - 2)
+    for trial in range(MAX_TRIALS):
+        outdated = hold_second_pod_on_server(server, f"race-{trial}")
+        if outdated == stalled:
+            return
+        assert outdated == stale
+    pytest.fail("the real controller never stalled, but the model does by default")

@@ -400,8 +400,9 @@ def test_pending_surge_pod_counts_as_unavailable_replica() -> None:
     assert (status["availableReplicas"], status["unavailableReplicas"]) == (3, 1)
 
 
-def test_rollback_starts_before_reused_replicaset_applies_min_ready_seconds() -> None:
-    lab = Lab()
+@pytest.mark.parametrize(("race", "remaining"), [(0, "-"), (2, "")], ids=["recounted", "stale"])
+def test_rollback_to_replicaset_with_lower_min_ready_seconds_needs_stale_count(race: int, remaining: str) -> None:
+    lab = Lab(choices=DefaultChoices(deployment_races_with_recount=race))
     lab.central(max_surge=1, max_unavailable=0)
     lab.set_ips("new")
     lab.clock.run(5)
@@ -410,4 +411,24 @@ def test_rollback_starts_before_reused_replicaset_applies_min_ready_seconds() ->
     assert lab.nodes_of("new") == "-"
     lab.set_ips("old")
     lab.clock.run(5)
-    assert lab.nodes_of("new") == ""
+    assert lab.nodes_of("new") == remaining
+
+
+@pytest.mark.parametrize(
+    ("seconds", "race", "updated", "is_race"), [(500, 0, 1, True), (500, 2, 2, True), (40, 0, 2, False)]
+)
+def test_resume_stalls_if_same_patch_makes_updated_pod_unavailable(
+    seconds: int, race: int, updated: int, is_race: bool
+) -> None:
+    choices = DefaultChoices(deployment_races_with_recount=race)
+    lab = Lab(choices=choices)
+    lab.central()
+    lab.set_ips("new")
+    lab.clock.run(1)
+    lab.cluster.pause("ovn-central")
+    lab.clock.run(100)
+    patch = {"spec": {"paused": False, "minReadySeconds": seconds}}
+    lab.cluster.store.patch("Deployment", lab.cluster.namespace, "ovn-central", patch)
+    lab.clock.run(30)
+    assert len(lab.nodes_of("new")) == updated
+    assert ("kube: deployment races with recount" in choices.requested) == is_race

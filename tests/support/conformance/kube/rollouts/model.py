@@ -30,7 +30,12 @@ from tests.support.fake_kube.cluster import FakeRuntime, VirtualClock
 MAX_ATTEMPTS = 2000
 """The number of choice sequences to try for one action. If none matches, the action counts as a difference."""
 SETTLE_SECONDS = 10.0
-OPEN_CHOICES = ("daemonset picks node", "scheduler picks node", "replicaset breaks tie")
+OPEN_CHOICES = (
+    "daemonset picks node",
+    "scheduler picks node",
+    "replicaset breaks tie",
+    "deployment races with recount",
+)
 
 
 class _ScriptedChoices:
