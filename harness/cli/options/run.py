@@ -78,7 +78,8 @@ control_options = combine_options(
     click.option(
         "--until",
         metavar="STEP",
-        help="Stop at the first safe point after this step, given as a number or as part of its title. Exit code 4.",
+        help="Stop at the first safe point after this step, given as a number or as a text that only its title has. "
+        "Exit code 4.",
     ),
     click.option(
         "--require-rehearsal",

@@ -68,7 +68,7 @@ def test_until_option_prefers_whole_title_to_later_partial_match() -> None:
     plan = replace(
         guarded.remove(view, OLD), steps=(Label("a", "kube-ovn/role", "master"), Unlabel("a", "kube-ovn/role"))
     )
-    for until, stops in (("label a", True), ("label", False)):
+    for until, stops in (("label a", True), ("unlabel", False)):
         control = RunControl(plan, StopConditions(until=until), lambda _line: None)
         assert not control.before(1, view)
         assert bool(control.before(2, view)) is stops
