@@ -21,6 +21,7 @@ from harness.errors import BadInput, Interrupted, StepFailed
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.safe_points import find_list_hazard
 from harness.procedures.steps import FoundCluster
 from harness.runner import Progress
 from harness.runner.runner import is_change
@@ -265,7 +266,7 @@ class RunControl:
         if self._announced_step is None:
             self._announce_stop()
         elif self._announced_step < number:
-            self._notify(f"cannot stop after step {number - 1}, because a database has no leader")
+            self._notify(f"cannot stop after step {number - 1}, because {_describe_obstacle(view)}")
             self._announce_stop()
         return ""
 
@@ -281,7 +282,7 @@ class RunControl:
         Raise :class:`Interrupted` if the run stops, but an earlier run has left the cluster in an unsafe state.
         """
         number = self.number
-        is_safe_point = self._safe_points[number - 1] and _has_leaders(view)
+        is_safe_point = self._safe_points[number - 1] and not _describe_obstacle(view)
         is_unchanged = self._is_unchanged_after(number - 1)
         if self.conditions.finding:
             self._stop_on_new_finding(view)
@@ -335,6 +336,14 @@ class RunControl:
 
 def _has_leaders(view: ClusterView) -> bool:
     return all(view.leader(database) is not None for database in DATABASES)
+
+
+def _describe_obstacle(view: ClusterView) -> str:
+    """Return why the run cannot stop at a forecast safe point, because the cluster differs from the forecast, or ""."""
+    if not _has_leaders(view):
+        return "a database has no leader"
+    hazard = find_list_hazard(view)
+    return hazard.value if hazard else ""
 
 
 def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[None]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any, TypeGuard
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, Workload, health
+from harness.cluster import DATABASES, ClusterView, Database, Versions, Workload, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
@@ -19,21 +19,14 @@ from harness.migrations.plans import upgrade_plan
 from harness.procedures.custom.roll_arguments import complete_roll_steps
 from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
 from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.procedures.steps import (
-    AwaitVoter,
-    ConfirmEnd,
-    MoveMonitor,
-    Remove,
-    RemoveOutdatedPorts,
-    ResetAgents,
-    RestartWriter,
-    RestoreBackup,
-    RollNextPod,
-    ScaleMonitor,
-    SetEnv,
-    Step,
-    StopCentral,
+from harness.procedures.safe_points import (
+    ListHazard,
+    find_complete_steps,
+    find_list_hazard,
+    project_states,
+    updates_write_client,
 )
+from harness.procedures.steps import ConfirmEnd, MoveMonitor, ScaleMonitor, Step
 from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import from_dict, identify_step
 from harness.procedures.steps.clients import is_on_ready_node
@@ -185,12 +178,30 @@ class Plan:
         return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
 
     def forecast(self, view: ClusterView) -> tuple[StepForecast, ...]:
-        """Return the fault tolerance of nb and sb during and after every step, starting from ``view``."""
-        return forecast_steps(self.steps, Forecast.from_view(view))
+        """Return the fault tolerance of each step, and whether it ends at a safe point, starting from ``view``.
+
+        Stopping after a step is safe if no change is partially applied, an election can do no lasting harm (see
+        :class:`ListHazard`), and the fault tolerance is not temporarily reduced.
+        """
+        start = Forecast.from_view(view)
+        rows, states = forecast_steps(self.steps, start), project_states(self.steps, view)
+        members = [{*forecast.nb.members, *forecast.sb.members} for _, forecast in states]
+        known = {*start.nb.members, *start.sb.members} - self._find_unlisted_members(view)
+        complete = find_complete_steps(self.steps, members, known_to_clients=known)
+        results = []
+        for row, state, is_complete in zip(rows, states, complete, strict=True):
+            # A removal lowers the tolerance for good, and a repair starts with a low one. Neither is temporary.
+            keeps_tolerance = all(
+                row.after[db.value] >= min(start.standing(db).margin, rows[-1].after[db.value]) for db in DATABASES
+            )
+            hazard = find_list_hazard(*state)
+            results.append(replace(row, hazard=hazard, is_safe_point=is_complete and keeps_tolerance and not hazard))
+        return tuple(results)
 
     def lowest_tolerance(self, view: ClusterView) -> dict[str, int]:
         """Return the lowest forecast fault tolerance of each database, including its current tolerance."""
-        current, rows = Forecast.from_view(view), self.forecast(view)
+        current = Forecast.from_view(view)
+        rows = forecast_steps(self.steps, current)
         return {
             db.value: min(
                 [current.standing(db).margin, *(min(row.during[db.value], row.after[db.value]) for row in rows)]
@@ -199,56 +210,30 @@ class Plan:
         }
 
     def find_safe_points(self, view: ClusterView) -> tuple[bool, ...]:
-        """Return whether it is safe to stop before the first step and after each step, starting from ``view``.
-
-        Stopping after a step is safe if no change is partially applied and the fault tolerance is not temporarily
-        reduced. The tolerance must be at least the lower of its values at the start and at the end of the plan.
-        """
-        rows, start = self.forecast(view), Forecast.from_view(view)
-        unlisted = self._find_unlisted_members(view)
-        can_split_leaders = self._can_split_leaders(view)
-        results = [not unlisted and not can_split_leaders]
-        is_consistent = compute_safe_points(self.steps, unknown=unlisted, can_split_leaders=can_split_leaders)
-        for row, is_step_safe in zip(rows, is_consistent, strict=True):
-            # A removal lowers the tolerance for good, and a repair starts with a low one. Neither is temporary.
-            keeps_tolerance = all(
-                row.after[db.value] >= min(start.standing(db).margin, rows[-1].after[db.value]) for db in DATABASES
-            )
-            results.append(is_step_safe and keeps_tolerance)
-        return tuple(results)
+        """Return whether it is safe to stop before the first step and after each step, starting from ``view``."""
+        is_start_safe = not self._find_unlisted_members(view) and not find_list_hazard(view)
+        return (is_start_safe, *(row.is_safe_point for row in self.forecast(view)))
 
     def is_safe_to_leave(self, view: ClusterView) -> bool:
         """Return whether a cluster with an incomplete change can safely stay in its current state.
 
         Both databases must have the same members, and every write client (see :func:`find_write_clients`) must list
-        them. The fault tolerance must be at least as high as at the end of the plan. It must also be impossible for nb
-        and sb to get leaders that no single ovn-northd can reach.
+        them. The fault tolerance must be at least as high as at the end of the plan. The pods must not have a
+        :class:`ListHazard`.
         """
         if set(health.member_hosts(view, Database.NB)) != set(health.member_hosts(view, Database.SB)):
             return False
-        if self._find_unlisted_members(view) or self._can_split_leaders(view):
+        if self._find_unlisted_members(view) or find_list_hazard(view):
             return False
-        rows, current = self.forecast(view), Forecast.from_view(view)
+        current = Forecast.from_view(view)
+        rows = forecast_steps(self.steps, current)
         if not rows:
             return True
         return all(current.standing(db).margin >= rows[-1].after[db.value] for db in DATABASES)
 
-    def _can_split_leaders(self, view: ClusterView) -> bool:
-        """Return whether nb and sb could get leaders that no single ovn-northd can reach.
-
-        This is possible if no pod's NODE_IPS lists both a live departing member and some other live member.
-        """
-        address_lists = [set(split_list(pod.env.get("NODE_IPS", ""))) for pod in view.pods_of(CENTRAL) if pod.active]
-        if not any(address_lists):
-            return False  # The input does not show the pods' addresses.
-        live = health.live_hosts(view, Database.SB)
-        departing = [step.address for step in self.steps if isinstance(step, Remove) and step.address in live]
-        pairs = [{old, other} for old in departing for other in live]
-        return not all(any(pair <= addresses for addresses in address_lists) for pair in pairs)
-
     def _find_unlisted_members(self, view: ClusterView) -> frozenset[str]:
         """Return the members that a write client does not list, if the plan updates OVN_DB_IPS of a write client."""
-        if not any(map(_updates_write_client, self.steps)):
+        if not any(map(updates_write_client, self.steps)):
             return frozenset()
         return find_members_unknown_to_clients(view)
 
@@ -276,12 +261,15 @@ class Plan:
 class StepForecast:
     """The number of server failures that each database tolerates at the worst point of a step and after the step.
 
-    A negative number means that the database has no quorum.
+    A negative number means that the database has no quorum. Only :meth:`Plan.forecast` sets ``is_safe_point`` and
+    ``hazard``, which describe the state after the step.
     """
 
     step: Step
     during: Mapping[str, int]
     after: Mapping[str, int]
+    is_safe_point: bool = False
+    hazard: ListHazard | None = None
 
 
 def forecast_steps(steps: Sequence[Step], start: Forecast) -> tuple[StepForecast, ...]:
@@ -315,95 +303,6 @@ def find_members_unknown_to_clients(view: ClusterView) -> frozenset[str]:
     environments = [client.env for client in clients] + [pod.env for pod in pods]
     address_lists = [split_list(env["OVN_DB_IPS"]) for env in environments if "OVN_DB_IPS" in env]
     return frozenset(host for host in members if any(host not in listed for listed in address_lists))
-
-
-def compute_safe_points(
-    steps: Sequence[Step], unknown: Collection[str] = (), *, can_split_leaders: bool = False
-) -> tuple[bool, ...]:
-    """Return whether it is safe to stop after each step.
-
-    A read-only step is safe only if the preceding step is safe. No step is safe in these situations:
-
-    * ovn-central is stopped.
-    * A database was replaced, and its clients or ports are not yet updated.
-    * A write client does not list one of the voters in OVN_DB_IPS. ``unknown`` contains the voters that are not listed
-      at the start.
-    * The new node is a voter and the old node is not yet removed. If each of them led one database, no ovn-northd
-      could reach both leaders, and only an active run prevents that. ``can_split_leaders`` means that the cluster is
-      already in this state at the start.
-    """
-    stopped = _find_steps_while_stopped(steps)
-    unlisted = _find_steps_with_unlisted_voter(steps, unlisted_at_start=unknown)
-    split = _find_steps_with_unconnected_members(steps, is_unconnected_at_start=can_split_leaders)
-    results: list[bool] = []
-    for index, step in enumerate(steps):
-        is_safe = step.safe_point and index not in stopped and index not in unlisted and index not in split
-        # A read-only step changes nothing, so it cannot end an unsafe state.
-        if step.read_only and results and not results[-1]:
-            is_safe = False
-        results.append(is_safe)
-    # The step that ends this range can be read-only, so the range must not affect the rule above.
-    for index in _find_steps_before_resync(steps):
-        results[index] = False
-    return tuple(results)
-
-
-def _find_steps_while_stopped(steps: Sequence[Step]) -> set[int]:
-    """Return the indexes of the steps after which ovn-central is stopped. It runs again once a member is a voter."""
-    found, is_stopped = set(), False
-    for index, step in enumerate(steps):
-        if isinstance(step, StopCentral):
-            is_stopped = True
-        elif isinstance(step, AwaitVoter):
-            is_stopped = False
-        if is_stopped:
-            found.add(index)
-    return found
-
-
-def _find_steps_with_unlisted_voter(steps: Sequence[Step], *, unlisted_at_start: Collection[str]) -> set[int]:
-    """Return the indexes of the steps after which a client's writes would stall if a new voter became the leader.
-
-    Only the clients that the plan updates count. Before its first update, a client lists none of the new voters.
-    """
-    listed_by_client = {step.workload: frozenset[str]() for step in steps if _updates_write_client(step)}
-    new_voters, found = set(unlisted_at_start), set()
-    for index, step in enumerate(steps):
-        if _updates_write_client(step):
-            listed_by_client[step.workload] = frozenset(step.addresses)
-        elif isinstance(step, RollNextPod) and step.newcomer:
-            new_voters.add(step.newcomer)
-        if not all(new_voters <= listed for listed in listed_by_client.values()):
-            found.add(index)
-    return found
-
-
-def _find_steps_with_unconnected_members(steps: Sequence[Step], *, is_unconnected_at_start: bool) -> range:
-    """Return the indexes of the steps after which both the new and the old node are members."""
-    joins = [index for index, step in enumerate(steps) if isinstance(step, RollNextPod) and step.newcomer]
-    kicks = [index for index, step in enumerate(steps) if isinstance(step, Remove)]
-    if not kicks:
-        return range(0)
-    if is_unconnected_at_start:
-        return range(kicks[-1])
-    if not joins:
-        return range(0)
-    return range(joins[0], kicks[-1])
-
-
-def _find_steps_before_resync(steps: Sequence[Step]) -> range:
-    """Return the indexes of the steps after which a replaced database has outdated ports or clients that reject it."""
-    resyncs = [index for index, step in enumerate(steps) if isinstance(step, ResetAgents | RemoveOutdatedPorts)]
-    if not resyncs:
-        return range(0)
-    replacements = [index for index, step in enumerate(steps) if isinstance(step, RestoreBackup | StopCentral)]
-    restarts = [index for index, step in enumerate(steps) if isinstance(step, RestartWriter)]
-    # A resumed plan has no replacement, because the database was replaced before its first step.
-    return range(min(replacements, default=0), max([*resyncs, *restarts]))
-
-
-def _updates_write_client(step: Step) -> TypeGuard[SetEnv]:
-    return isinstance(step, SetEnv) and (step.kind, step.variable) == ("Deployment", "OVN_DB_IPS")
 
 
 def load(text: str, source: str = "the input") -> Plan:

@@ -14,7 +14,6 @@ from harness.report.exports.rollback import find_rollbacks, format_standalone
 from harness.report.plan_commands import find_step_location, step_command_lines
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
 from harness.report.switch_text import serialize_restarts
-from harness.report.wording import compute_safe_points
 
 
 def dump(data: Mapping[str, Any]) -> str:
@@ -95,8 +94,7 @@ def plan_data(
 
     The ``define`` key is always None, and is kept only because JSON keys are stable.
     """
-    safe, commands, undo = (
-        compute_safe_points(plan.steps),
+    commands, undo = (
         step_command_lines(plan.steps, view),
         [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view)],
     )
@@ -109,7 +107,7 @@ def plan_data(
             "doneWhen": row.step.done_when(view),
             "deadlineSeconds": row.step.deadline,
             "undo": undo[number - 1],
-            "safePoint": safe[number - 1],
+            "safePoint": row.is_safe_point,
             "toleratesDuring": dict(row.during),
             "toleratesAfter": dict(row.after),
         }

@@ -27,9 +27,10 @@ from harness.report.exports.rollback import (
 from harness.report.exports.rollback import IRREVERSIBLE_STEPS as IRREVERSIBLE_STEPS  # noqa: PLC0414
 from harness.report.plan_commands import CommandLine, step_commands
 from harness.report.plan_markers import plan_marker, step_marker
+from harness.report.plan_text import describe_hazards
 from harness.report.switch_text import LABEL, describe_forecast, describe_impact, describe_restarts
 from harness.report.text import check_lines
-from harness.report.wording import compute_safe_points, format_lowest_tolerance, format_margin, subject
+from harness.report.wording import format_lowest_tolerance, format_margin, subject
 from harness.report.wrapping import HELM_COMMAND
 from harness.runner.runner import can_roll_back, procedure_option
 from harness.util.quoting import clean
@@ -50,6 +51,7 @@ def render_runbook(
     if plan.order:
         out.append(f"- Order: {escape_prose(plan.order)}")
     out += [f"- Note: {_format_note(note)}" for note in plan.notes]
+    out += [f"- Note: {escape_prose(note)}" for note in describe_hazards(rows)]
     out += [f"- Check: {escape_prose(line.removeprefix('check:'))}" for line in check_lines(plan.checks)]
     out += [f"- Digest: `{plan.digest}`", "- Requested by: ____ Approved by: ____ Change: ____ Time: ____", ""]
     for title, lines in change_request_sections(plan, rows, view, stalls).items():
@@ -69,7 +71,7 @@ def render_runbook(
     out += ["```bash", *identity.format_check(), "```", ""]
     out += [plan_marker(plan), ""]
     commands, rollbacks = step_commands(plan.steps, view), find_rollbacks(plan, view)
-    steps = zip(rows, commands, compute_safe_points(plan.steps), rollbacks, strict=True)
+    steps = zip(rows, commands, rollbacks, strict=True)
     for number, part in enumerate(steps, start=1):
         out += _step_section(number, *part, view)
     if not plan.refusals and (tasks := select_notes(plan.notes, NoteTiming.AFTER)):
@@ -112,7 +114,7 @@ def inline_code(text: str) -> str:
 
 
 def _step_section(
-    number: int, row: StepForecast, lines: tuple[CommandLine, ...], safe: bool, rollback: Rollback, view: ClusterView
+    number: int, row: StepForecast, lines: tuple[CommandLine, ...], rollback: Rollback, view: ClusterView
 ) -> list[str]:
     step = row.step
     out = [f"## {number}. {escape_prose(step.title)}", step_marker(step, tuple(line.command for line in lines))]
@@ -134,7 +136,7 @@ def _step_section(
     after = ", ".join(f"{name} {format_margin(value)}" for name, value in row.after.items())
     during = ", ".join(f"{name} {format_margin(value)}" for name, value in row.during.items())
     out.append(f"- Failures tolerated: {after}" + (f" (during the step: {during})" if during != after else ""))
-    if not safe:
+    if not row.is_safe_point:
         alternative = ", or follow the rollback now" if rollback.restores_members else ""
         out.append(f"- **Do not stop here.** Continue with the next step immediately{alternative}.")
     if rollback.command:

@@ -52,7 +52,7 @@ from harness.report.exports.script_preconditions import add_precondition
 from harness.report.plan_commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_addresses, step_commands
 from harness.report.plan_markers import script_data
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
-from harness.report.wording import compute_safe_points, execution_node
+from harness.report.wording import execution_node
 from harness.report.wrapping import wrap_command, wrap_text
 from harness.util.quoting import clean, word
 
@@ -140,7 +140,7 @@ def render_script(
         return "\n".join([*head, *refused, "exit 3"]) + "\n"
     # Define the shell variables for the run record, which the script's "note" function stores in the cluster, and for
     # the steps at which it is unsafe to stop.
-    safe = compute_safe_points(list(plan.steps))
+    safe = [row.is_safe_point for row in rows]
     unsafe = [index for index in range(1, len(safe) + 1) if not all(safe[max(0, index - 2) : index])]
     record_fields = RunRecord(
         "", **record_fields_for_plan(plan), command="sh plan.sh", digest=plan.digest, state=""
@@ -283,7 +283,6 @@ def _step_lines(
     rows: tuple[StepForecast, ...], commands: tuple[str, ...], rollbacks: tuple[Rollback, ...], durations: Durations
 ) -> Iterator[str]:
     """Yield the script lines for each phase, followed by a comment and a command for each of its steps."""
-    safe = compute_safe_points([row.step for row in rows])
     for phase, indexes in group_by_phase(rows):
         numbers = [index + 1 for index in indexes]
         title = f"{phase.title.upper()}: {phase.purpose}"
@@ -294,7 +293,7 @@ def _step_lines(
                 f"{clean(row.step.title)}: takes {durations.format_step_duration(number)}, "
                 f"tolerates {format_tolerance(row)}"
             )
-            if not safe[number - 1]:
+            if not row.is_safe_point:
                 summary += "; DO NOT STOP AFTER THIS STEP"
                 if rollbacks[number - 1].restores_members:
                     summary += ": continue, or follow the rollback below, without delay"

@@ -9,6 +9,7 @@ from itertools import groupby
 from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.safe_points import ListHazard
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CONTROLLER,
@@ -27,7 +28,6 @@ from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,
-    compute_safe_points,
     format_count,
     format_lowest_tolerance,
     format_margins,
@@ -105,7 +105,7 @@ def summary_lines(
     lines = header_lines(plan, rows, durations, lab, next_commands)
     if plan.refusals:
         return lines
-    steps, cells = [row.step for row in rows], list[tuple[str, ...]]()
+    cells: list[tuple[str, ...]] = []
     for phase, indexes in group_by_phase(rows):
         first, last = indexes[0], indexes[-1]
         part, after = rows[first : last + 1], rows[last].after
@@ -113,7 +113,7 @@ def summary_lines(
         takes = format_clock(sum(durations.seconds[first : last + 1])) if last < len(durations.seconds) else "-"
         tolerates = format_tolerance(replace(rows[last], during=worst))
         cells.append((format_ranges(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
-    unsafe = [number for number, safe in enumerate(compute_safe_points(steps), start=1) if not safe]
+    unsafe = [number for number, row in enumerate(rows, start=1) if not row.is_safe_point]
     lines += _labeled_lines(
         "stop", f"safe to stop after any step{f' except {format_ranges(unsafe)}' if unsafe else ''}"
     )
@@ -130,6 +130,16 @@ def format_ranges(numbers: Iterable[int]) -> str:
     """Format ascending numbers as ranges, for example ``4-8, 13``."""
     runs = ([n for _, n in run] for _, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]))
     return ", ".join(f"{run[0]}-{run[-1]}" if run[1:] else str(run[0]) for run in runs)
+
+
+def describe_hazards(rows: Sequence[StepForecast]) -> list[str]:
+    """Return one sentence for each way in which an election could do harm if the change stopped between two steps."""
+    sentences = []
+    for hazard in ListHazard:
+        if numbers := [number for number, row in enumerate(rows, start=1) if row.hazard is hazard]:
+            noun = "step" if len(numbers) == 1 else "steps"
+            sentences.append(f"do not stop after {noun} {format_ranges(numbers)}: {hazard.value}")
+    return sentences
 
 
 def header_lines(
@@ -190,7 +200,7 @@ def header_lines(
             label = "cleanup:" if step.cleanup else "runs:"
             target = "" if step.use_run_cluster else " (in your shell's current context)"
             lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
-    for note in plan.notes:
+    for note in (*plan.notes, *describe_hazards(rows)):
         lines += _labeled_lines("note", note)
     text = f"fewest server failures tolerated: {format_lowest_tolerance(rows)}" if rows else ""
     if text and (details or NO_QUORUM in text):
@@ -207,12 +217,11 @@ def _step_table(
     rows: tuple[StepForecast, ...], durations: Durations, commands: Sequence[Sequence[str]], *, as_is: bool
 ) -> list[StyledLine]:
     """Format one row per step, grouped by phase and followed by its commands. ``as_is`` disables command wrapping."""
-    safe = compute_safe_points([row.step for row in rows])
     cells = [
         (
             str(number),
             format_tolerance(row),
-            "yes" if safe[number - 1] else "NO",
+            "yes" if row.is_safe_point else "NO",
             durations.format_step_duration(number),
             durations.format_step_end(number),
             "",

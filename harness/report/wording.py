@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan, StepForecast
-from harness.procedures.plan import compute_safe_points as compute_safe_points  # noqa: PLC0414
 from harness.procedures.steps import Step
 from harness.util.quoting import clean
 

@@ -26,6 +26,7 @@ from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
+from harness.procedures.safe_points import find_list_hazard
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
 from harness.procedures.steps.base import Problem
 from harness.procedures.steps.command import CommandFailed, RunCommand
@@ -191,6 +192,7 @@ class Runner:
         self._pace = pace
         self._control = control
         self._outcomes: list[StepOutcome] = []
+        self._first_view: ClusterView | None = None
         self._has_acted = False
         self._database_size = 0
         self._step_in_progress: Step | None = None
@@ -209,6 +211,7 @@ class Runner:
         return self._has_acted or self._executor.transfers > 0
 
     def _observe(self, view: ClusterView) -> None:
+        self._first_view = self._first_view or view
         self._suspension_guard.observe(view)
         self._revert_guard.observe(view)
 
@@ -262,12 +265,7 @@ class Runner:
         except KeyboardInterrupt:
             self._restore_rollout_pause()
             self._timers.restore()
-            last = next((o.step for o in reversed(self._outcomes) if not o.step.read_only), None)
-            why = ""  # An empty reason means that the run stopped at a safe point.
-            if self._step_in_progress is not None:
-                why = f"step {self._step_in_progress.title!r} started but did not finish, so this is not a safe point"
-            elif last is not None and not last.safe_point:
-                why = f"step {last.title!r} left a change partially applied, so this is not a safe point"
+            why = self._explain_unsafe_stop()
             self._write_journal("interrupted", after=len(self._outcomes), safe=not why)
             seen = f"stopped after step {len(self._outcomes)} of {len(self._plan.steps)}"
             raise Interrupted(seen, why=why, todo=self._resume_advice()) from None
@@ -285,6 +283,20 @@ class Runner:
         ended = self._executor.now()
         self._write_journal("finished", at=ended)
         return RunResult(self._plan, tuple(self._outcomes), started, ended)
+
+    def _explain_unsafe_stop(self) -> str:
+        """Return why an interrupted run is not at a safe point, or "" if it is."""
+        if self._step_in_progress is not None:
+            return f"step {self._step_in_progress.title!r} started but did not finish, so this is not a safe point"
+        if self._first_view is None:
+            return ""
+        rows = self._plan.forecast(self._first_view)[: len(self._outcomes)]
+        if hazard := rows[-1].hazard if rows else find_list_hazard(self._first_view):
+            return f"this is not a safe point: {hazard.value}"
+        last = next((row.step for row in reversed(rows) if not row.step.read_only), None)
+        if last is not None and not rows[-1].is_safe_point:
+            return f"step {last.title!r} left a change partially applied, so this is not a safe point"
+        return ""
 
     def _move_leaders_for_clients(self) -> None:
         """Before the run stops, transfer leadership away from each member that a client cannot use.
@@ -334,8 +346,8 @@ class Runner:
             pause_rollout(self._executor, view, workload.name)
 
     def _run_step(self, number: int, step: Step) -> None:
-        if self._control is not None and (reason := self._control.before(number, self._executor.view())):
-            raise self._build_stop_error(number, reason)
+        if self._control is not None and (reason := self._control.before(number, view := self._executor.view())):
+            raise self._build_stop_error(number, reason, view)
         started = self._executor.now()
         self._wait_reason = ""
         self._report_progress("started", number, step)
@@ -381,8 +393,12 @@ class Runner:
                 self._database_size = max(self._database_size, Path(reply).stat().st_size)
         self._finish(number, step, "done", started, reply)
 
-    def _build_stop_error(self, number: int, reason: str) -> StoppedSafe:
-        why = "the cluster is at a safe point" if self._has_changed_cluster else "nothing was changed"
+    def _build_stop_error(self, number: int, reason: str, view: ClusterView) -> StoppedSafe:
+        why = "the cluster is at a safe point"
+        if not self._has_changed_cluster:
+            why = "nothing was changed"
+        elif hazard := find_list_hazard(view):  # A control may stop the run anywhere, such as to start a rollback.
+            why = hazard.value
         seen = f"stopped after step {number - 1} of {len(self._plan.steps)}: {reason}"
         return StoppedSafe(seen, why=why, todo=self._resume_advice())
 
@@ -397,7 +413,7 @@ class Runner:
         except Interrupted as error:
             raise _StoppedBeforeChange(error) from None
         if reason:
-            raise _StoppedBeforeChange(self._build_stop_error(number, reason))
+            raise _StoppedBeforeChange(self._build_stop_error(number, reason, view))
 
     def _perform_step(self, number: int, step: Step, view: ClusterView) -> str:
         self._database_size = max(self._database_size, *(view.file_bytes(database) or 0 for database in DATABASES))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
 from pathlib import Path
@@ -42,7 +42,7 @@ from harness.operations.custom.step_records import StepRecorder, with_pending_st
 from harness.operations.execution import create_run_record
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.notes.timing import NoteTiming, select_notes
-from harness.procedures.plan import Plan, compute_safe_points
+from harness.procedures.plan import Plan
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
@@ -133,6 +133,8 @@ class _Walkthrough:
     locked: apply.LockedCluster | None = None
     load_file: Callable[[str], None] | None = None
     probe_ports: Callable[[ClusterView], Sequence[PortProbe]] = attrgetter("port_probes")
+    _safe_points: tuple[bool, ...] = field(default=(), init=False)
+    """Whether it is safe to stop before the first step and after each step."""
 
     def run(self, options: RunOptions) -> None:
         """Guide the operator until the last step is done or the operator quits."""
@@ -176,6 +178,7 @@ class _Walkthrough:
             has_consent = self.request.function is not None or options.allow_commands
             # The operator can run a program on another machine, so it need not be installed here.
             allow_commands(self.locked.executor, plan, print_message, has_consent=has_consent, has_started=True)
+        self._safe_points = plan.find_safe_points(view)
         with self._record_progress(plan, view, options) as note:
             for number, step in enumerate(plan.steps, 1):
                 note(number, step)
@@ -221,7 +224,7 @@ class _Walkthrough:
             if is_recorded():
                 number, step = started[-1]
                 done = number > len(plan.steps)
-                safe = done or number == 1 or compute_safe_points(plan.steps)[number - 2]
+                safe = done or self._safe_points[number - 1]
                 step_label = f"{min(number, len(plan.steps))}/{len(plan.steps)} {step.title}"
                 state, message = (DONE, "") if done else (STOPPED, "the operator quit the guide")
                 if done and (error := own_steps.check_end(self.locked.executor.view())):
@@ -247,7 +250,8 @@ class _Walkthrough:
         if step.satisfied(view) if step.unseen else not self._find_pending(plan, step, view, files):
             print_message(f"{number}/{len(plan.steps)} is done: {clean(step.title)}")
             return True
-        has_shown_commands = _show_step(plan, number, view, files, holds_lock=self.locked is not None)
+        show = partial(_show_step, holds_lock=self.locked is not None, is_safe_point=self._safe_points[number])
+        has_shown_commands = show(plan, number, view, files)
         question = "FILE: check a new file from ovnswap collect   s: skip   q: quit"
         if step.unseen:
             question = f"Enter: mark as done   {'r: run it for me   ' * (self.locked is not None)}q: quit"
@@ -260,6 +264,8 @@ class _Walkthrough:
                 answer = "q"
             if answer == "q":
                 print_message("stopped; rerun the same command to resume")
+                if not self._safe_points[number - 1]:
+                    print_message("warning: it is not safe to stop here -> resume without delay")
                 return False
             if answer == "s" or (step.unseen and not answer):
                 return True
@@ -283,7 +289,7 @@ class _Walkthrough:
             if not pending:
                 return True
             if not has_shown_commands:
-                has_shown_commands = _show_step(plan, number, view, files, holds_lock=self.locked is not None)
+                has_shown_commands = show(plan, number, view, files)
                 continue
             for line in (f"not done yet: {clean(pending)}", *_unlisted_leader_lines(view)):
                 print_message(line)
@@ -295,12 +301,18 @@ def _print_note(progress: Progress) -> None:
 
 
 def _show_step(
-    plan: Plan, number: int, view: ClusterView, files: Callable[[str], NodeFiles], *, holds_lock: bool
+    plan: Plan,
+    number: int,
+    view: ClusterView,
+    files: Callable[[str], NodeFiles],
+    *,
+    holds_lock: bool,
+    is_safe_point: bool,
 ) -> bool:
     """Print the instructions for step ``number``. Return whether the step is safe to run now."""
     step = plan.steps[number - 1]
     problem = step.blocked(view) or _check_last_copy(step, view, files)
-    for line in _format_step(plan, number, view, problem, holds_lock=holds_lock):
+    for line in _format_step(plan, number, view, problem, is_safe_point=is_safe_point, holds_lock=holds_lock):
         print_message(line)
     return problem is None
 
@@ -366,7 +378,8 @@ def pending_condition(step: Step, view: ClusterView, files: Callable[[str], Node
 
 def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:
     """Format the instructions for step ``number``. ``view`` is the cluster state just before the step."""
-    return _format_step(plan, number, view, plan.steps[number - 1].blocked(view))
+    is_safe_point = plan.find_safe_points(view)[number]
+    return _format_step(plan, number, view, plan.steps[number - 1].blocked(view), is_safe_point=is_safe_point)
 
 
 def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, holds_lock: bool) -> list[str]:
@@ -404,7 +417,13 @@ def _format_undo(plan: Plan, rollback: Rollback, *, is_recorded: bool) -> str:
 
 
 def _format_step(
-    plan: Plan, number: int, view: ClusterView, problem: Problem | None, *, holds_lock: bool = False
+    plan: Plan,
+    number: int,
+    view: ClusterView,
+    problem: Problem | None,
+    *,
+    is_safe_point: bool,
+    holds_lock: bool = False,
 ) -> list[str]:
     step, remaining = plan.steps[number - 1], plan.steps[number - 1 :]
     phases = assign_phases(plan.steps)
@@ -422,7 +441,7 @@ def _format_step(
     rollback = find_rollbacks(plan, view)[number - 1]
     if undo := _format_undo(plan, rollback, is_recorded=holds_lock):
         lines.append(f"  to undo:   {clean(undo)}")
-    if not compute_safe_points(plan.steps)[number - 1]:
+    if not is_safe_point:
         alternative = ", or follow the rollback now" if rollback.restores_members else ""
         lines.append(f"  DO NOT STOP after this step: continue immediately{alternative}")
     return lines

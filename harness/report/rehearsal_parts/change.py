@@ -5,7 +5,7 @@ from __future__ import annotations
 from harness.cluster import ClusterView
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
-from harness.procedures.plan import Plan, compute_safe_points
+from harness.procedures.plan import Plan
 from harness.procedures.steps import Backup
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.durations import format_clock, format_minutes
@@ -64,8 +64,8 @@ def _measure_steps(baseline: Recording | None) -> dict[int, float]:
 
 def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
     """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
-    steps = enumerate(zip(compute_safe_points(plan.steps), plan.forecast(view), strict=True), start=1)
-    unsafe = [number for number, (is_safe, forecast) in steps if not is_safe or min(forecast.after.values()) < 0]
+    rows = enumerate(plan.forecast(view), start=1)
+    unsafe = [number for number, row in rows if not row.is_safe_point or min(row.after.values()) < 0]
     exceptions = f" except {format_ranges(unsafe)}" if unsafe else ""
     stop = f"The change can be stopped after any step{exceptions}."
     if fault_free.has_failed:

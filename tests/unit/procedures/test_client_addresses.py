@@ -11,8 +11,9 @@ from harness.cluster.addresses import split_list
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StoppedSafe
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.plan import Plan, compute_safe_points, load
+from harness.procedures.plan import Plan, load
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.safe_points import find_complete_steps
 from harness.runner import Runner
 from tests.support.released_files import RELEASED_DIR
 
@@ -103,5 +104,10 @@ def test_rollback_updates_controller_addresses_first() -> None:
 
 def test_plan_from_earlier_release_has_no_safe_point_while_controller_lacks_new_address() -> None:
     plan = load((RELEASED_DIR / "plans" / "guarded-add.json").read_text())
-    unsafe = [step.title for step, safe in zip(plan.steps, compute_safe_points(plan.steps), strict=True) if not safe]
-    assert unsafe == ["roll pod 1 of 4"]
+    with closing(lab()) as cluster:
+        rows = plan.forecast(cluster.view())
+    members = [{"172.18.0.6"} if row.hazard else set() for row in rows]
+    complete = find_complete_steps(plan.steps, members, known_to_clients=())
+    assert [row.step.title for row, is_complete in zip(rows, complete, strict=True) if not is_complete] == [
+        "roll pod 1 of 4"
+    ]

@@ -12,11 +12,12 @@ from harness.cluster import CENTRAL, DATABASES, Versions
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput
 from harness.procedures import mutations, steps
-from harness.procedures.plan import Plan, Target, compute_safe_points, load
+from harness.procedures.plan import Plan, Target, load
 from harness.procedures.planning import lookup
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.request import PlanRequest
+from harness.procedures.safe_points import find_complete_steps
 from tests.support.cluster_descriptions import AT, build_cluster
 from tests.support.messages import mentions
 
@@ -123,7 +124,8 @@ def test_saved_plan_is_reused_only_if_it_has_same_effect(saved, cluster, stays):
 
 def test_no_safe_point_between_stopping_servers_and_first_voter():
     plan_steps = steps.ListPods(), steps.StopCentral((), ()), steps.Scale(CENTRAL, 1), steps.AwaitVoter("a", AT["a"])
-    assert compute_safe_points((*plan_steps, steps.ResetAgents())) == (True, False, False, False, True)
+    complete = find_complete_steps((*plan_steps, steps.ResetAgents()), [()] * 5, known_to_clients=())
+    assert complete == [True, False, False, False, True]
 
 
 @pytest.mark.parametrize(

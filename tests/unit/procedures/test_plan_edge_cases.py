@@ -95,8 +95,9 @@ def test_kick_comes_after_restarts_if_release_deletes_database_after_kick(releas
 
 def test_safe_point_requires_failure_tolerance_of_initial_or_final_state():
     kicks = [steps.Remove(database, AT[C]) for database in DATABASES]
-    plan = plan_of(steps.DeleteNode(C, AT[C]), *kicks, steps.AwaitVoter(D, AT[D]))
-    assert plan.find_safe_points(healthy(3, 1).view()) == (True, False, False, False, True)
+    update = steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses=(AT[A], AT[B], AT[D]))
+    plan = plan_of(steps.DeleteNode(C, AT[C]), *kicks, update, steps.RolloutStatus("Deployment", CENTRAL))
+    assert plan.find_safe_points(healthy(3, 1).view()) == (True, False, False, False, False, True)
     assert plan_of(steps.Remove(SB, AT[B])).is_safe_to_leave(healthy(2).view()), "each pod lists both members"
 
 

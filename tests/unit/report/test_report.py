@@ -21,6 +21,7 @@ from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.safe_points import find_complete_steps
 from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
@@ -36,7 +37,7 @@ from harness.report.run_live import LiveReporter, PlainReporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines
 from harness.report.status import build_status_report
 from harness.report.text import headline
-from harness.report.wording import compute_safe_points, format_margins
+from harness.report.wording import format_margins
 from harness.report.wrapping import wrap_command, wrap_if_prose
 from harness.runner import Progress
 from harness.runner.end_check import EndCheckResult
@@ -106,7 +107,9 @@ def test_tolerance_shows_worst_value_only_if_lower_than_final() -> None:
 
 def test_read_only_step_is_safe_point_only_if_previous_change_was() -> None:
     plan, _ = plan_and_view("documented remove")
-    safe = dict(zip(plan.steps, compute_safe_points(plan.steps), strict=True))
+    safe = dict(
+        zip(plan.steps, find_complete_steps(plan.steps, [()] * len(plan.steps), known_to_clients=()), strict=True)
+    )
     assert safe[ListPods()]
     assert not safe[ShowStatus(Database.SB)], "nb has one member fewer than sb at this step"
     assert [is_safe for step, is_safe in safe.items() if isinstance(step, Unlabel)] == [True]
