@@ -16,6 +16,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.migrations.run_records import upgrade_run_record
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
@@ -93,6 +94,8 @@ class RunRecord:
     """The address of the new node of a replacement, by which a rollback can remove it if its Node object is deleted."""
     defer_ovs_restart: bool = _stored("defer_ovs_restart", default=False)
     """Whether the run was started with ``--defer-ovs-restart``."""
+    fewest_restarts: bool = _stored("fewest_restarts", default=False)
+    """Whether the run uses the order with the fewest restarts."""
     backup_digest: str = _stored("backup_digest", default="")
     """The SHA-256 checksum of the backup that a restore uses."""
     method: str = _stored("method", default="")
@@ -176,7 +179,10 @@ class RunRecord:
     def as_dict(self) -> dict[str, Any]:
         """Return the non-empty fields, in the form that :func:`from_dict` accepts."""
         values = {key: getattr(self, name) for key, name in _FIELD_NAMES.items()}
-        return {**{key: value for key, value in values.items() if value not in ("", (), 0)}, **self.unknown_fields}
+        stored = {key: value for key, value in values.items() if value not in ("", (), 0)}
+        if self.verb in MEMBERSHIP_VERBS:  # A record without this key is from a release that had only that order.
+            stored["fewest_restarts"] = self.fewest_restarts
+        return {**stored, **self.unknown_fields}
 
 
 _FIELD_NAMES = {item.metadata[_KEY]: item.name for item in fields(RunRecord) if item.metadata}

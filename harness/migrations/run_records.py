@@ -35,6 +35,9 @@ def upgrade_run_record(record: Mapping[str, Any]) -> dict[str, Any]:
     # A member whose Node was deleted is named by its address, which older records have only as the node's name.
     if not record.get("node_address") and _is_address(record.get("node")):
         upgraded["node_address"] = record["node"]
+    # Up to 0.9.0, every guarded change used the order with the fewest restarts.
+    if record.get("verb") in ("add", "remove", "replace") and record.get("procedure") != "documented":
+        upgraded.setdefault("fewest_restarts", True)
     return upgraded
 
 

@@ -64,6 +64,7 @@ def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanReque
         accept_stall or record.accept_stall,
         at_once=record.at_once,
         defer_ovs_restart=record.defer_ovs_restart,
+        fewest_restarts=record.fewest_restarts,
         node_address=record.spare_address if record.spare else record.node_address,
     )
 

@@ -100,19 +100,19 @@ def add(view: ClusterView, name: str, options: PlanOptions = _DEFAULT_OPTIONS) -
        5  SetMinReadySeconds 30               Leave time to pause again before Kubernetes replaces a second pod.
        6  PauseRollout                        Otherwise, the new NODE_IPS would restart pods without a Raft check.
 
-    Let D join before any member restarts:
-       7  Label D                             ovn-central runs only on labeled nodes.
-       8  Scale 4                             Create a pod for D. It cannot start, because its NODE_IPS lacks D.
-       9  AwaitPodOn D                        Without this pod, the rollout could restart a member before D joins.
-      10  SetEnv NODE_IPS A,B,C,D             D is last, because the first address may bootstrap a new cluster.
-      11  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader, and D can soon become leader.
-      12  AwaitClients kube-ovn-controller    Only its new pods have the new list.
-      13  RollNextPod 1 of 4                  D's pod is not Ready, so it is replaced first. D joins nb and sb.
+    Make every member list D before it can become the leader:
+       7  SetEnv NODE_IPS A,B,C,D             D is last, because the first address may bootstrap a new cluster.
+       8  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader.
+       9  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      10  RollNextPod 1 of 3                  Its ovn-northd needs D's address too. The other two keep quorum.
+      11  RollNextPod 2 of 3                  Restart the next member, once the previous one has caught up.
+      12  RollNextPod 3 of 3                  Restart the last member.
 
-    Restart A, B and C:
-      14  RollNextPod 2 of 4                  Each member needs D in its NODE_IPS. The other three keep quorum.
-      15  RollNextPod 3 of 4                  Restart the next member, once the previous one has caught up.
-      16  RollNextPod 4 of 4                  Restart the last member.
+    Let D join:
+      13  Label D                             Not earlier, because a member's new pod could be scheduled there.
+      14  AwaitInOrder                        A join raises the quorum before the new member can vote.
+      15  Scale 4                             Create a pod for D, which joins nb and sb.
+      16  AwaitVoter D                        A Ready pod does not prove that its servers have caught up.
 
     End the rollout:
       17  ResumeRollout                       Every pod is updated, so this restarts nothing.
@@ -121,7 +121,7 @@ def add(view: ClusterView, name: str, options: PlanOptions = _DEFAULT_OPTIONS) -
       20  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
 
     Update the clients:
-      21  SetEnv kube-ovn-controller A,B,C,D  Every plan sets the final list. Here, step 11 has already done so.
+      21  SetEnv kube-ovn-controller A,B,C,D  Every plan sets the final list. Here, step 8 has already done so.
       22  AwaitClients kube-ovn-controller    This waits only if step 21 changed the list.
       23  SetEnv ovs-ovn A,B,C,D              This restarts a pod on every node, so it comes last.
       24  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
@@ -149,40 +149,47 @@ def replace(view: ClusterView, old: str, new: str, options: PlanOptions = _DEFAU
        5  SetMinReadySeconds 30               Leave time to pause again before Kubernetes replaces a second pod.
        6  PauseRollout                        Otherwise, the new NODE_IPS would restart pods without a Raft check.
 
+    Make every member list D before it can become the leader:
+       7  SetEnv NODE_IPS A,B,D,C             A member that stays is first, because that address may bootstrap.
+       8  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader.
+       9  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      10  RollNextPod 1 of 3                  Its ovn-northd needs D's address too. The other two keep quorum.
+      11  RollNextPod 2 of 3                  Restart the next member, once the previous one has caught up.
+      12  RollNextPod 3 of 3                  C restarts too, because its ovn-northd can be the active one.
+
     Let D join:
-       7  Label D                             ovn-central runs only on labeled nodes.
-       8  Scale 4                             Create a pod for D. It cannot start, because its NODE_IPS lacks D.
-       9  AwaitPodOn D                        Without this pod, the rollout could restart a member before D joins.
-      10  SetEnv NODE_IPS A,B,D               This is already the final list, so A and B restart only once.
-      11  SetEnv kube-ovn-controller A,B,C,D  It writes only through the leader, and D can soon become leader.
-      12  AwaitClients kube-ovn-controller    Only its new pods have the new list.
-      13  RollNextPod 1 of 4                  D's pod is not Ready, so it is replaced first. D joins nb and sb.
+      13  Label D                             Not earlier, because a member's new pod could be scheduled there.
+      14  AwaitInOrder                        A join raises the quorum before the new member can vote.
+      15  Scale 4                             Create a pod for D, which joins nb and sb.
+      16  AwaitVoter D                        A Ready pod does not prove that its servers have caught up.
 
     Remove C:
-      14  ConfirmAddresses A,B,D              If NODE_IPS was reverted, a restart could add C again or exclude D.
-      15  Remove C from nb                    Kick C first, so that quorum does not depend on it during a restart.
-      16  Remove C from sb                    sb has its own list of members.
-      17  Unlabel C                           Keep Kubernetes from scheduling another pod on C.
-      18  AwaitNotReady C                     The kicks make C's pod NotReady. Only then does a scale-down choose it.
-      19  ScaleIn 3                           Delete C's pod, after checking that Kubernetes will choose it.
+      17  SetEnv NODE_IPS A,B,D               This changes only the pod template, because the rollout is paused.
+      18  ConfirmAddresses A,B,D              If NODE_IPS was reverted, a restart could add C again or exclude D.
+      19  Remove C from nb                    Kick C while every pod still lists it.
+      20  Remove C from sb                    sb has its own list of members.
+      21  Unlabel C                           Keep Kubernetes from scheduling another pod on C.
+      22  AwaitNotReady C                     The kicks make C's pod NotReady. Only then does a scale-down choose it.
+      23  ScaleIn 3                           Delete C's pod, after checking that Kubernetes will choose it.
 
-    Restart A and B while there are three voters:
-      20  RollNextPod 2 of 3                  A and B need D in their NODE_IPS. D's pod was the first of the three.
-      21  RollNextPod 3 of 3                  Restart the other member, once the first has caught up.
+    Drop C's address:
+      24  RollNextPod 1 of 3                  The other two keep quorum.
+      25  RollNextPod 2 of 3                  Restart the next member, once the previous one has caught up.
+      26  RollNextPod 3 of 3                  Restart the last member.
 
     End the rollout:
-      22  ResumeRollout                       Every pod is updated, so this restarts nothing.
-      23  SetMinReadySeconds 0                Restore the value from before the run.
-      24  RolloutStatus                       Confirm that Kubernetes has no pod left to replace.
-      25  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
+      27  ResumeRollout                       Every pod is updated, so this restarts nothing.
+      28  SetMinReadySeconds 0                Restore the value from before the run.
+      29  RolloutStatus                       Confirm that Kubernetes has no pod left to replace.
+      30  AwaitInOrder                        Ready pods do not prove that Raft is healthy.
 
     Clean up and update the clients:
-      26  ClearFiles C                        With its old files, C could not join again later.
-      27  SetEnv kube-ovn-controller A,B,D    Stop it from trying C's address.
-      28  AwaitClients kube-ovn-controller    Only its new pods have the new list.
-      29  SetEnv ovs-ovn A,B,D                This restarts a pod on every node, so it comes last.
-      30  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
-      31  ConfirmEnd A,B,D                    Another tool may have reverted a list, a label or the replica count.
+      31  ClearFiles C                        With its old files, C could not join again later.
+      32  SetEnv kube-ovn-controller A,B,D    Stop it from trying C's address.
+      33  AwaitClients kube-ovn-controller    Only its new pods have the new list.
+      34  SetEnv ovs-ovn A,B,D                This restarts a pod on every node, so it comes last.
+      35  RestartOutdated ovs-ovn             Only new pods have the new list, and a rollout may not reach them all.
+      36  ConfirmEnd A,B,D                    Another tool may have reverted a list, a label or the replica count.
     """
     return _add_advice(plan_replacement(view, old, new, options), view, options)
 

@@ -38,7 +38,12 @@ from harness.procedures.planning import lookup
 from harness.procedures.planning.change.checks import check_change
 from harness.procedures.planning.change.kicked_node import build_release_steps
 from harness.procedures.planning.change.nodes import Change, find_spare_name
-from harness.procedures.planning.change.notes import build_node_notes, explain_order, warn_about_small_cluster
+from harness.procedures.planning.change.notes import (
+    build_node_notes,
+    compare_orders,
+    explain_order,
+    warn_about_small_cluster,
+)
 from harness.procedures.planning.client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
 from harness.procedures.planning.client_updates import build_update, schedule_updates
 from harness.procedures.planning.controller_restart import add_controller_restart
@@ -64,6 +69,8 @@ class PlanOptions:
         mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
         advised: Whether to add a suggested fix to each check that blocks the plan. This is intended for library users.
         defer_ovs_restart: Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum.
+        fewest_restarts: Whether to restart each member at most once, even if a running pod then lacks a voter in its
+          NODE_IPS for a while. The run cannot be left during that time.
     """
 
     accept_stall: bool = False
@@ -74,6 +81,7 @@ class PlanOptions:
     mend: bool = False
     advised: bool = True
     defer_ovs_restart: bool = False
+    fewest_restarts: bool = False
 
 
 def plan_removal(view: ClusterView, name: str, options: PlanOptions) -> Plan:
@@ -172,8 +180,8 @@ def _is_node_ready(view: ClusterView, host: str) -> bool:
 def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options: PlanOptions) -> None:
     """Raise :class:`BadInput` if the replacement would only remove ``old``, and that would reduce fault tolerance.
 
-    This is the case if ``new`` is already a member, or if another, incomplete change is adding it. An interrupted run
-    of the same replacement is not rejected, because it removes ``old`` from NODE_IPS when it adds ``new``.
+    This is the case if ``new`` is already a member. During an incomplete change, the two nodes may be those of an
+    interrupted run of the same replacement, which must be able to continue.
     """
     both = {old.address, new.address}
     current = _find_current_members(view, options)
@@ -181,15 +189,14 @@ def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options:
         return
     are_members = all(both.issubset(health.member_hosts(view, database)) for database in DATABASES)
     are_labeled = both.issubset(node.address for node in view.labelled())
-    if not (are_members and are_labeled) and not _has_incomplete_change(view):
+    if not (are_members and are_labeled) or _has_incomplete_change(view):
         return
     remaining = len(current) - 1
     remaining_tolerance = margin(remaining, remaining)
     if remaining_tolerance == margin(len(current), len(current)):
         return
-    reason = "it is already a member" if lookup.is_member(view, new) else "an incomplete change is already adding it"
     raise BadInput(
-        f"{new.name} cannot replace {old.name} because {reason}",
+        f"{new.name} cannot replace {old.name} because it is already a member",
         why=f"the cluster would shrink to {count_noun(remaining, 'member')}, "
         f"which reduces its fault tolerance to {remaining_tolerance}",
         todo=f"choose a node that is not a member (--with {find_spare_name(view)}), or only remove {old.name}: "
@@ -241,7 +248,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
     release_steps = build_release_steps(view, new)
     for step in release_steps:
         view = step.after(view)
-    best = choose_order(view, change.after)
+    best = choose_order(view, change.after, fewest_restarts=options.fewest_restarts)
     updates = schedule_updates(
         view,
         change.after,
@@ -262,6 +269,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
         central_steps.append(steps.ClearFiles(old.name, old.address, view.directory, is_down=not old.ready))
         client_steps += build_monitor_move(view, old.name)
     notes = (*build_node_notes(view, change), *updates.notes, *build_transfer_notes(view, central_steps))
+    notes += compare_orders(view, change)
     if change.verb == PlanVerb.REMOVE:
         notes += warn_about_small_cluster(view, members=len(change.after))
     plan = Plan(
@@ -318,8 +326,11 @@ def _must_clear_new_node(view: ClusterView, node: Node | None) -> bool:
     """Return whether old files could keep the new ``node`` from joining. The files of a running server must stay."""
     if node is None or lookup.is_member(view, node):
         return False
-    pod = view.central_pod(node.name)
-    may_be_joining = pod is not None and pod.active and node.address in split_list(pod.env.get("NODE_IPS", ""))
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
+    has_free_replica = lookup.require_central(view).replicas > sum(bool(pod.node) for pod in pods)
+    if not (has_free_replica and node in view.labelled()):  # Otherwise, a copy of any pod can start there now.
+        pods = [pod for pod in pods if pod.node == node.name]
+    may_be_joining = any(node.address in split_list(pod.env.get("NODE_IPS", "")) for pod in pods)
     return not may_be_joining
 
 

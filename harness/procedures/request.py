@@ -85,6 +85,8 @@ class PlanRequest:
     """Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum."""
     pending: PendingSteps | None = field(default=None, repr=False, compare=False)
     """The own steps of a user's procedure that an unfinished run of this change has left."""
+    fewest_restarts: bool = field(default=False, repr=False)
+    """Whether to use the order with the fewest restarts, instead of listing every voter in every running pod."""
 
     @property
     def resumes_stored_plan(self) -> bool:
@@ -121,6 +123,7 @@ class PlanRequest:
         options += ["--accept-stall"] * self.accept_stall + ["--reconcile"] * self.mend
         options += ["--ovs-batch-size", str(self.at_once)] if self.at_once else []
         options += [DEFER_OPTION] * self.defer_ovs_restart
+        options += ["--fewest-restarts"] * self.fewest_restarts
         return (*self.subject_arguments, *options)
 
     @property
@@ -176,7 +179,16 @@ class PlanRequest:
         node, batch_size = next(files, plan.target.node), next(batch_sizes, 0)
         reconcile = any(check.id == MENDED for check in plan.checks)
         request = cls(plan.procedure, plan.verb, node, spare, stall, None, batch_size, gone, from_kubernetes, reconcile)
-        return replace(request, defer_ovs_restart=plan.defers_ovs_restart)
+        return replace(request, defer_ovs_restart=plan.defers_ovs_restart, fewest_restarts=_has_fewest_restarts(plan))
+
+
+def _has_fewest_restarts(plan: Plan) -> bool:
+    """Return whether a rollout of ``plan`` starts the new node or stops the old one, although it could be avoided.
+
+    With three pods, both orders need such a rollout, because the two other members cannot restart on their own.
+    """
+    rolls = [step for step in plan.steps if isinstance(step, RollNextPod)]
+    return any(roll.total > 3 and (roll.newcomer or roll.last or roll.leaver) for roll in rolls)
 
 
 def _accepts_stall(plan: Plan) -> bool:
@@ -348,6 +360,7 @@ def _build_guarded_options(request: PlanRequest, view: ClusterView, read_files: 
         mend=request.mend,
         advised=False,
         defer_ovs_restart=request.defer_ovs_restart,
+        fewest_restarts=request.fewest_restarts,
     )
 
 

@@ -13,6 +13,7 @@ from harness.procedures.safe_points import ListHazard
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CONTROLLER,
+    AwaitVoter,
     PauseRollout,
     PlanPhase,
     RestartRollout,
@@ -276,13 +277,18 @@ def assign_phases(steps: Sequence[Step]) -> tuple[PlanPhase, ...]:
     kick_steps = [number for number, step in enumerate(steps) if step.phase is PlanPhase.KICK]
     rolls_before_kick = [number for number in roll_steps if not kick_steps or number < kick_steps[0]]
     end_of_kicks = kick_steps[-1] + 1 if kick_steps else 0
+    # A new node that joins after the restarts has its own phase.
+    joins = [number for number, step in enumerate(steps) if isinstance(step, AwaitVoter)]
+    end_of_join = joins[-1] + 1 if joins and roll_steps and roll_steps[0] < joins[-1] else 0
     phase_ends = [
         (PlanPhase.CHECK, first_change),
         (PlanPhase.KICK, 0 if rolls_before_kick else end_of_kicks),
         (PlanPhase.PREPARE, roll_steps[0] if roll_steps else 0),
         (PlanPhase.ROLL, rolls_before_kick[-1] + 1 if rolls_before_kick else 0),
+        (PlanPhase.JOIN, min(end_of_join, end_of_kicks)),
         (PlanPhase.KICK, end_of_kicks),
         (PlanPhase.ROLL, roll_steps[-1] + 1 if roll_steps else 0),
+        (PlanPhase.JOIN, end_of_join),
         (PlanPhase.CLEAN_UP, len(steps)),
     ]
     return tuple(next(phase for phase, end in phase_ends if number < end) for number in range(len(steps)))

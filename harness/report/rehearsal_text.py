@@ -113,6 +113,7 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != ProcedureName.GUARDED else []
         line += ["--accept-stall"] * case.wanted.accept_stall + ["--reconcile"] * case.wanted.mend
         line += ["--defer-ovs-restart"] * case.wanted.defer_ovs_restart
+        line += ["--fewest-restarts"] * case.wanted.fewest_restarts
         if case.wanted.at_once:
             line += ["--ovs-batch-size", str(case.wanted.at_once)]
     spec = case.spec  # Add options only for values that differ from DEFAULT_LAB.

@@ -83,6 +83,8 @@ def bind_procedure(request: PlanRequest) -> PlanRequest:
     """
     if request.defer_ovs_restart and not is_guarded(request.procedure):
         raise BadInput(f"the {request.procedure} procedure always restarts ovs-ovn", todo="remove --defer-ovs-restart")
+    if request.fewest_restarts and not is_guarded(request.procedure):
+        raise BadInput(f"the {request.procedure} procedure has a fixed order", todo="remove --fewest-restarts")
     if not is_python_procedure(request.procedure):
         return request
     function = PythonProcedure.from_argument(request.procedure)

@@ -116,10 +116,16 @@ _defer_option = click.option(
     is_flag=True,
     help="Do not update or restart ovs-ovn if its OVN_DB_IPS still lists a member of every possible quorum.",
 )
+_order_option = click.option(
+    "--fewest-restarts",
+    is_flag=True,
+    help="Restart each member at most once. The run then has steps after which it is not safe to stop.",
+)
+_CHANGE_OPTIONS = (_defer_option, _order_option)
 
 VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
-    "remove": ("Remove NODE from ovn-central.", (_node_argument(), removal_options, _defer_option)),
-    "add": ("Add NODE to ovn-central.", (_node_argument(shell_complete=complete_non_members), _defer_option)),
+    "remove": ("Remove NODE from ovn-central.", (_node_argument(), removal_options, *_CHANGE_OPTIONS)),
+    "add": ("Add NODE to ovn-central.", (_node_argument(shell_complete=complete_non_members), *_CHANGE_OPTIONS)),
     "replace": (
         "Replace OLD with a new node. The new node is added first, unless OLD is down.",
         (
@@ -127,10 +133,10 @@ VERBS: dict[str, tuple[str, tuple[Decorator, ...]]] = {
             click.option(
                 "--with", "spare", metavar="NEW", shell_complete=complete_non_members, help="The new node.  [required]"
             ),
-            _defer_option,
+            *_CHANGE_OPTIONS,
         ),
     ),
-    "readdress": ("Rejoin NODE after its IP address has changed.", (_node_argument(), _defer_option)),
+    "readdress": ("Rejoin NODE after its IP address has changed.", (_node_argument(), *_CHANGE_OPTIONS)),
     "repair": ("Rebuild a damaged member from the other members.", (_node_argument(),)),
     "restore": (
         "Restore the contents of nb or sb from the backup FILE.",
@@ -169,6 +175,7 @@ class ChangeOptions(OptionGroup):
     agents_at_once: int | None = None
     offline: bool = False
     defer_ovs_restart: bool = False
+    fewest_restarts: bool = False
 
 
 def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., None]) -> None:
@@ -208,6 +215,7 @@ def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., Non
                 mend=parsed.mend,
                 offline=parsed.offline,
                 defer_ovs_restart=parsed.defer_ovs_restart,
+                fewest_restarts=parsed.fewest_restarts,
             )
             handler(context, bind_procedure(request), **context.params)
 

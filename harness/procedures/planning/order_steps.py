@@ -9,7 +9,7 @@ from harness.cluster import CENTRAL, ClusterView, Database, rollout_order
 from harness.cluster.running_releases import find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
-from harness.procedures.planning._order import from_view
+from harness.procedures.planning._order import from_view, kubernetes
 from harness.procedures.planning._order.model import (
     KICKS,
     NO_POD,
@@ -54,10 +54,19 @@ class ChosenOrder:
     def verbs(self) -> list[CommandKind]:
         return [step.command.verb for step in self.order.steps]
 
+    @property
+    def lists_every_voter(self) -> bool:
+        """Whether every running pod lists every live voter throughout the change."""
+        states = (self.change.initial_state, *(step.state for step in self.order.steps))
+        return all(map(self.change.is_every_voter_listed, states))
 
-def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
+
+def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: bool = False) -> ChosenOrder:
     """Search for the best sequence of commands that leaves exactly the addresses ``after`` as members."""
     model = from_view.build_initial_model(view, after)
+    # On some releases, the leader deletes its database if NODE_IPS is longer than the member list. An unknown release
+    # may be one of them.
+    leader_can_delete_database = not view.versions.kube_ovn or bool(find_deleting_release(view))
 
     def find_order(*, update_list_before_kick: bool, restart_before_join: bool = False) -> ChosenOrder:
         change = OrderSearch(
@@ -70,13 +79,13 @@ def choose_order(view: ClusterView, after: tuple[str, ...]) -> ChosenOrder:
             earlier_node_ips=model.restorable,
             first_nodes=model.first_nodes,
             can_restart_before_join=restart_before_join,
+            lists_first=not fewest_restarts and not leader_can_delete_database,
+            damaged_nodes=from_view.to_node_set(model.hosts, from_view.find_damaged_hosts(view, model.hosts, after)),
         )
         order = find_best_order(change)
         return ChosenOrder(change=change, hosts=model.hosts, order=order, node_ips_by_mask=model.node_ips)
 
-    # An unknown release may be one whose leader deletes its database after an early kick.
-    leader_can_delete_database = not view.versions.kube_ovn or bool(find_deleting_release(view))
-    # With a single member, that order would need two rollouts that both keep the member's pod for last.
+    # With a single member, updating the list first would need two rollouts that both keep the member's pod for last.
     has_several_members = size(members_of_either(model.state)) > 1
     # A node that returns must not start from an old template that lists it first, because it could bootstrap a second
     # cluster. If new pods would get that template, some members have to restart before the node joins.
@@ -142,6 +151,7 @@ class StepBuilder:
 
     def build(self) -> list[Step]:
         state = self._change.initial_state
+        self._steps += self._await_started_joins(state)
         for command, next_state, _ in self._chosen.order.steps:
             needed: list[Step] = []
             if command.verb not in KICKS:  # Nothing may run between the kicks from nb and sb.
@@ -162,6 +172,15 @@ class StepBuilder:
 
     def _to_hosts(self, nodes: NodeSet) -> tuple[str, ...]:
         return tuple(host for node, host in enumerate(self._hosts) if contains(nodes, node))
+
+    def _await_started_joins(self, state: ModelState) -> Iterator[Step]:
+        """Yield a wait for each new node that an interrupted run has given a pod, and that joins without a rollout."""
+        if not (self._change.lists_first and state.held):
+            return
+        joined = kubernetes.settle(self._change, state).state
+        if self._change.is_every_voter_listed(joined):
+            for host in self._to_hosts(without(members_of_both(joined), members_of_either(state))):
+                yield steps.AwaitVoter(self._view.name_at(host), host)
 
     def _release_kicked_nodes(self, state: ModelState) -> Iterator[Step]:
         """Yield steps that unlabel each kicked node that still has a pod, and wait for the pod to be NotReady.
@@ -186,9 +205,11 @@ class StepBuilder:
             case CommandKind.UNLABEL:
                 yield steps.Unlabel(self._get_name(argument), self._view.label[0])
             case CommandKind.LABEL:
+                yield from self._build_join_check(state, next_state)
                 yield steps.Label(self._get_name(argument), *self._view.label)
                 yield from self._build_placement_waits(state, next_state)
             case CommandKind.SCALE if argument > state.replicas:
+                yield from self._build_join_check(state, next_state)
                 yield steps.Scale(CENTRAL, argument)
                 yield from self._build_placement_waits(state, next_state)
             case CommandKind.SCALE:
@@ -217,10 +238,18 @@ class StepBuilder:
             return self._after
         if template in self._chosen.node_ips_by_mask:
             return self._chosen.node_ips_by_mask[template]  # Another order would restart the pods that have this one.
-        # The existing members come first, because the first node bootstraps a cluster if it has no file.
         addresses = get_addresses(template, node_count=len(self._hosts))
-        departing = (host for host in self._to_hosts(addresses) if host not in self._after)
+        departing = [host for host in self._to_hosts(addresses) if host not in self._after]
+        # The first node bootstraps a cluster if it has no file, so it must be a member, and preferably one that stays.
+        if self._after[0] in self._to_hosts(members_of_both(self._change.initial_state)):
+            return (*self._after, *departing)
         return (*departing, *self._after)
+
+    def _build_join_check(self, state: ModelState, next_state: ModelState) -> Iterator[Step]:
+        """Yield a health check if a new pod joins without a rollout. A join raises the quorum before it adds a vote."""
+        members = members_of_either(state)
+        if self._change.lists_first and members_of_either(next_state) != members:
+            yield steps.AwaitInOrder(self._to_hosts(without(members, self._change.find_live(state))))
 
     def _build_placement_waits(self, state: ModelState, next_state: ModelState) -> Iterator[Step]:
         """Yield a step that waits for each pod that a new label or replica creates.

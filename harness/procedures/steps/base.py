@@ -33,6 +33,7 @@ class PlanPhase(Enum):
     CHECK = "check", "verify every server and back up nb and sb"
     PREPARE = "prepare", "update labels, replicas and addresses"
     ROLL = "roll", "restart the pods one at a time"
+    JOIN = "join", "start the new member"
     KICK = "kick", "remove the old member from nb and sb"
     RECOVER = "recover", "restore the data and start the servers"
     CLEAN_UP = "clean up", "update the clients and verify the result"

@@ -260,9 +260,13 @@ def _find_steps_before_join(plan: Plan, view: ClusterView) -> range:
     if plan.procedure != ProcedureName.GUARDED or len(health.all_member_hosts(view)) != 1:
         return range(0)
     numbered = [*enumerate(plan.steps)]
-    join = next((index for index, step in numbered if isinstance(step, steps.RollNextPod) and step.newcomer), 0)
+    join = next((index for index, step in numbered if _awaits_join(step)), 0)
     updates = (index for index, step in numbered if _sets_node_ips(step))
     return range(next(updates, 0), join)
+
+
+def _awaits_join(step: Step) -> bool:
+    return isinstance(step, steps.AwaitVoter) or (isinstance(step, steps.RollNextPod) and bool(step.newcomer))
 
 
 def _build_undo_commands(plan: Plan, view: ClusterView) -> list[str]:

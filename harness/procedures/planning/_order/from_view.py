@@ -7,10 +7,12 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod, Workload, health, nb_leader, rollout_order
 from harness.cluster.addresses import join_list, split_list
+from harness.procedures.diagnosis.conditions.storage import storage_status
 from harness.procedures.plan import find_members_unknown_to_clients, find_write_clients
 from harness.procedures.planning import lookup
 from harness.procedures.planning._order.model import NO_POD, ModelState, Template, members_of_both, number_template
 from harness.procedures.planning._order.node_sets import EVERY_NODE, NodeSet, contains, to_set
+from harness.procedures.rules import disk_space
 
 STALE_MEMBER_SUFFIX = "'"
 """The suffix that distinguishes a stale member from the live server at the same address in the model."""
@@ -157,6 +159,17 @@ def find_dead_hosts(view: ClusterView, hosts: tuple[str, ...], after: tuple[str,
     # These members are down only until the leadership of nb moves. The plan waits for them first.
     returning = set(nb_leader.blocked_hosts(view)) & set(after)
     return [host for host in hosts if host not in returning and _is_down(view, host)]
+
+
+def find_damaged_hosts(view: ClusterView, hosts: tuple[str, ...], after: tuple[str, ...]) -> list[str]:
+    """Return the departing ``hosts`` whose storage has a problem, which is a common reason to replace a node."""
+    nodes = (view.node_at(host) for host in hosts if host not in after)
+    return [node.address for node in nodes if node is not None and _has_storage_problem(view, node.name)]
+
+
+def _has_storage_problem(view: ClusterView, node: str) -> bool:
+    statuses = (storage_status(report) for report in view.reports if report.node == node)
+    return any(status not in (None, "ok") for status in statuses) or disk_space.check_node(view, node) is not None
 
 
 def _is_down(view: ClusterView, host: str) -> bool:

@@ -104,14 +104,18 @@ class OrderCost(NamedTuple):
 
     Attributes:
         without: Seconds without quorum.
+        unlisted: The number of periods in which a running pod does not list a live voter. If that voter becomes the
+          leader while the run is stopped, sb can stall until an operator acts. A run can be stopped for any length of
+          time, so this is not measured in seconds. It counts only with ``lists_first``.
         exposed: Seconds during which one more failure would lose quorum.
-        early: The number of kicks that come before a restart that only drops the departing node's address. Penalizing
-          them gives a removal the same order for all cluster sizes, which is easier to review.
+        early: The number of commands that come earlier than in the usual order. Penalizing them gives a change the
+          same order for all cluster sizes and after a resume, which is easier to review.
         restarts: The number of pod restarts.
         commands: The number of commands.
     """
 
     without: int = 0
+    unlisted: int = 0
     exposed: int = 0
     early: int = 0
     restarts: int = 0
@@ -120,6 +124,7 @@ class OrderCost(NamedTuple):
     def plus(self, other: OrderCost) -> OrderCost:
         return OrderCost(
             without=self.without + other.without,
+            unlisted=self.unlisted + other.unlisted,
             exposed=self.exposed + other.exposed,
             early=self.early + other.early,
             restarts=self.restarts + other.restarts,
@@ -206,6 +211,7 @@ class MembershipChange:
 
     Attributes:
         dead_nodes: The nodes that stay down throughout the change.
+        damaged_nodes: The departing members that run, but might not start again.
         has_deletion_cost: Whether Kubernetes honors pod deletion costs.
         leader_deletes_database: Whether a leader deletes its database if it has fewer members than NODE_IPS has
           addresses.
@@ -214,6 +220,8 @@ class MembershipChange:
         earlier_node_ips: The templates of existing pods that setting NODE_IPS again would restore.
         first_nodes: Each template in use, paired with the first node in its NODE_IPS.
         can_restart_before_join: Whether a working member may restart before the new node has joined.
+        lists_first: Whether to prefer the orders in which every running pod lists every live voter. They extend
+          NODE_IPS, change the members, and then shorten NODE_IPS.
     """
 
     initial_state: ModelState
@@ -225,6 +233,8 @@ class MembershipChange:
     earlier_node_ips: frozenset[Template] = frozenset()
     first_nodes: frozenset[tuple[Template, int]] = frozenset()
     can_restart_before_join: bool = False
+    lists_first: bool = False
+    damaged_nodes: NodeSet = NO_NODES
 
     @property
     def nodes(self) -> range:
@@ -250,6 +260,17 @@ class MembershipChange:
     def find_unlisted(self, state: ModelState) -> NodeSet:
         """Return the live members that a write client does not list. Writes would stall if one became the leader."""
         return without(self.find_live(state) & members_of_either(state), state.known)
+
+    def is_every_voter_listed(self, state: ModelState) -> bool:
+        """Return whether the NODE_IPS of every running pod has every live voter."""
+        live = self.find_live(state)
+        voters = live & members_of_either(state)
+        templates = {template for node, template in enumerate(state.pods) if contains(live, node)}
+        return all(is_subset(voters, get_addresses(template, node_count=len(state.pods))) for template in templates)
+
+    def find_possible_voters(self, state: ModelState) -> NodeSet:
+        """Return the final members, and the departing ones that are not dead."""
+        return self.target_members | without(members_of_either(state), self.dead_nodes)
 
     def find_outdated(self, state: ModelState) -> list[int]:
         """Return the nodes whose pod does not have the template of the Deployment."""

@@ -17,11 +17,13 @@ from harness.procedures.planning._order.model import (
     ModelState,
     ModelStep,
     OrderCost,
+    Template,
     compute_cost,
     count_pods,
     count_tolerated_failures,
     get_addresses,
     get_planned_template,
+    has_address,
     members_of_both,
     members_of_either,
 )
@@ -33,7 +35,7 @@ COMMANDS_PER_ROLL = 3
 
 def list_possible_moves(change: MembershipChange, state: ModelState) -> list[ModelStep]:
     """Return a step for each candidate command in ``state``, before the guarded procedure's rules are applied."""
-    return [
+    moves = [
         *_list_kicks(change, state),
         *_list_label_changes(change, state),
         *_list_scalings(change, state),
@@ -41,6 +43,10 @@ def list_possible_moves(change: MembershipChange, state: ModelState) -> list[Mod
         *_list_address_changes(change, state),
         *_list_rollout_commands(change, state),
     ]
+    if not change.lists_first or not change.is_every_voter_listed(state):
+        return moves
+    unlisted = OrderCost(unlisted=1)
+    return [move if change.is_every_voter_listed(move.state) else _add_cost(move, unlisted) for move in moves]
 
 
 def _apply(
@@ -90,6 +96,9 @@ def _kick(change: MembershipChange, state: ModelState, command: ModelCommand) ->
     step = _add_cost(step, OrderCost(commands=1))  # A live server may have to transfer leadership first.
     if _is_kick_early(change, state):
         step = _add_cost(step, OrderCost(early=1))
+    # A kicked node that NODE_IPS still lists looks like a damaged member, and not like one that is being removed.
+    if change.lists_first and has_address(state.listed, node):
+        step = _add_cost(step, OrderCost(early=1))
     return step
 
 
@@ -129,7 +138,11 @@ def _list_scalings(change: MembershipChange, state: ModelState) -> Iterator[Mode
     """Yield the commands that scale to the final size, or to one pod for every node that is involved."""
     with_pod = to_set(node for node in change.nodes if state.pods[node] != NO_POD)
     involved = change.target_members | members_of_either(state) | with_pod
-    for replicas in sorted({size(change.target_members), size(involved)}):
+    counts = {size(change.target_members), size(involved)}
+    if change.lists_first:
+        # The pod of a dead node would block the rollout that must precede the join, so it has to be deleted first.
+        counts.add(size(members_of_either(state)))
+    for replicas in sorted(counts):
         command = ModelCommand(CommandKind.SCALE, replicas)
         if replicas > state.replicas:
             scaled = state._replace(replicas=replicas, made=kubernetes.choose_growing_template(state))
@@ -186,15 +199,26 @@ def _list_address_changes(change: MembershipChange, state: ModelState) -> Iterat
     if (desired & members_of_both(state)) == NO_NODES:
         # NODE_IPS must keep an existing member, because a new node would otherwise bootstrap its own cluster.
         desired |= members_of_both(state)
-    for template in sorted({get_planned_template(desired), *change.earlier_node_ips}):
+    templates = {get_planned_template(desired), *change.earlier_node_ips}
+    if change.lists_first:
+        templates.add(get_planned_template(change.find_possible_voters(state)))
+    for template in sorted(templates):
         if template != state.listed:
             command = ModelCommand(CommandKind.LIST, template)
-            yield _apply(change, command, before=state, after=state._replace(listed=template))
+            step = _apply(change, command, before=state, after=state._replace(listed=template))
+            yield _add_cost(step, OrderCost(early=1)) if _is_list_shortened_early(change, state, template) else step
     # Clients write only to the leader, so they need the address of every server that can become the leader.
     possible_leaders = members_of_either(state) | change.target_members
     if not is_subset(possible_leaders, state.known):
         updated = state._replace(known=state.known | possible_leaders)
         yield _apply(change, ModelCommand(CommandKind.TELL, possible_leaders), before=state, after=updated)
+
+
+def _is_list_shortened_early(change: MembershipChange, state: ModelState, template: Template) -> bool:
+    """Return whether ``template`` drops the old node while the new one, which may still fail, has yet to join."""
+    if not change.lists_first or is_subset(change.target_members, members_of_both(state)):
+        return False
+    return not is_subset(change.find_possible_voters(state), get_addresses(template, node_count=len(state.pods)))
 
 
 def _list_rollout_commands(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:

@@ -151,13 +151,23 @@ def _can_roll(change: MembershipChange, state: ModelState, node: int) -> bool:
     if not contains(change.find_ready(state), node):
         # The step must know which pod it replaces, so Kubernetes must not have a choice among NotReady pods.
         return len(kubernetes.find_next_to_replace(change, state)) == 1
-    # A working member restarts only after the new node has joined, which keeps a failed join harmless.
+    if change.lists_first and _can_any_pod_return(change, state):
+        return True
+    # Otherwise, a working member restarts only after the new node has joined, which keeps a failed join harmless.
     if not _have_new_nodes_joined(change, state):
         return change.can_restart_before_join and _is_earlier_rollout(change, state)
     # The new pod of a remaining member would exit if NODE_IPS lacked its address.
     if contains(change.target_members, node) and not has_address(state.listed, node):
         return False
     return _is_roll_predictable(change, state)
+
+
+def _can_any_pod_return(change: MembershipChange, state: ModelState) -> bool:
+    """Return whether the new pod of any member would start and list every voter, so that their order is irrelevant."""
+    members = members_of_either(state)
+    if not is_subset(members, without(state.labels, change.damaged_nodes)):
+        return False
+    return state.listed == get_planned_template(change.find_possible_voters(state))
 
 
 def _is_earlier_rollout(change: MembershipChange, state: ModelState) -> bool:

@@ -3,28 +3,32 @@
 from __future__ import annotations
 
 from harness.cluster import DATABASES, ClusterView, Node, placement
+from harness.cluster.costs import cluster_costs
 from harness.cluster.health import margin
+from harness.cluster.sizes import database_sizes
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.planning import lookup
 from harness.procedures.planning._order.node_sets import contains, size
 from harness.procedures.planning.change.nodes import Change, is_alive
 from harness.procedures.planning.order_search import CommandKind
-from harness.procedures.planning.order_steps import ChosenOrder
+from harness.procedures.planning.order_steps import ChosenOrder, choose_order
 from harness.util.phrases import count_noun
 
 _ADDITION = (
     "start the new node's pod, wait until it is a caught-up voter in both databases, then restart the other pods one "
     "at a time"
 )
+_LISTED_ADDITION = "restart the pods one at a time with the new node's address, let that node join"
 
 
 def explain_order(view: ClusterView, change: Change, best: ChosenOrder) -> str:
     """Explain the position of the kicks in the plan."""
     old, adds_node = change.old, change.new is not None
+    addition = _LISTED_ADDITION if best.lists_every_voter else _ADDITION
     if old is None:
-        return _ADDITION
+        return addition
     if not lookup.is_member(view, old):
-        remaining_work = _ADDITION if adds_node else "run the remaining cleanup steps"
+        remaining_work = addition if adds_node else "run the remaining cleanup steps"
         return f"{old.name} is already removed from Raft: {remaining_work}"
     if not is_alive(view, old):
         reason = f"{old.name} is down in at least one database"
@@ -33,6 +37,10 @@ def explain_order(view: ClusterView, change: Change, best: ChosenOrder) -> str:
         if adds_node:
             return f"remove first, because {reason} and adding a member first would only raise the quorum"
         return f"kick first, because {reason} and its pod would block the rollout"
+    if best.change.lists_first and best.lists_every_voter:
+        kick = f"kick {old.name}, and then restart the pods without its address"
+        summary = f"add first: {_LISTED_ADDITION}, {kick}" if adds_node else f"kick first: {kick}"
+        return f"{summary}. Every running pod therefore always lists every voter"
     return _explain_order_for_live_member(old, best, adds_node=adds_node)
 
 
@@ -77,6 +85,23 @@ def build_node_notes(view: ClusterView, change: Change) -> list[str]:
     if new is not None:
         notes.append(f"stop any automation that kicks unknown servers; it would remove {new.name}")
     return notes
+
+
+def compare_orders(view: ClusterView, change: Change) -> tuple[str, ...]:
+    """Return a note with the cost of both orders, if the databases are large enough for the restarts to matter."""
+    if (sizes := database_sizes(view)) is None:
+        return ()
+    default, fewest = (choose_order(view, change.after, fewest_restarts=choice) for choice in (False, True))
+    restarts, fewest_restarts = default.order.cost.restarts, fewest.order.cost.restarts
+    if restarts <= fewest_restarts:
+        return ()
+    seconds = cluster_costs(view).download * (sizes.nb + sizes.sb)
+    note = (
+        f"each restarted pod downloads {sizes}, which keeps the leaders busy for about {seconds:.0f} s. The default "
+        f"order restarts {restarts} pods ({restarts * seconds:.0f} s). --fewest-restarts restarts {fewest_restarts} "
+        f"({fewest_restarts * seconds:.0f} s), but is not safe to stop between the join and the last restart"
+    )
+    return (note,)
 
 
 def warn_about_small_cluster(view: ClusterView, *, members: int) -> tuple[str, ...]:
