@@ -107,6 +107,8 @@ class KubeOvnProfile:
             Otherwise, the script leaves an existing option unchanged.
         nbctl_probe_interval: The inactivity probe interval of ``ovn-nbctl`` in seconds. It gives up on a frozen server
             after two intervals.
+        server_probe_interval: The seconds after which a database server probes an idle client. It drops an unresponsive
+            client after two intervals, which releases that client's locks.
         rejects_unclustered_file: The start script exits if a file is standalone or is not a database at all.
         replaces_unreadable_file: The start script renames a file that is not a database, and starts without it.
         bootstrap_writes: The databases in which the first node of NODE_IPS sets global options at startup, if it found
@@ -149,6 +151,7 @@ class KubeOvnProfile:
     rewrites_version_compatibility: bool = True
     nbctl_probe_interval: float = 120.0
     has_hostpath_init: bool = True
+    server_probe_interval: float = 60.0
 
     @property
     def writes_header(self) -> bool:
@@ -220,6 +223,7 @@ def kube_ovn_profile(release: str) -> KubeOvnProfile:
         rewrites_version_compatibility=since(13),
         nbctl_probe_interval=_nbctl_probe_interval(since),
         has_hostpath_init=since(13),
+        server_probe_interval=60.0 if since(12, 20) else 5.0,  # Kube-OVN patches the default of OVS.
     )
 
 

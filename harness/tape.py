@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from harness.errors import BadInput
-from harness.migrations.schedules import upgrade_schedule
+from harness.migrations.schedules import FIXED_TIES, upgrade_schedule
 
 VERSION = 2
 """The version of the schedule format.
@@ -142,7 +142,7 @@ def _parse_releases(part: str) -> tuple[str, ...]:
 class Tape:
     """The source of a simulation's random choices. It returns explicitly given choices first, then generated ones."""
 
-    __slots__ = ("_counts", "_draw", "_edits", "_given", "_turns", "names", "seed", "taken")
+    __slots__ = ("_counts", "_draw", "_edits", "_given", "_has_fixed_ties", "_turns", "names", "seed", "taken")
 
     def __init__(
         self,
@@ -164,6 +164,7 @@ class Tape:
             generator = random.Random(seed)
             self._draw = _PrioritySampler(generator, depth, length).draw if depth else _UniformSampler(generator).draw
         self._edits = {(edit.name, edit.nth): edit.value for edit in edits}
+        self._has_fixed_ties = bool(self._edits.pop((FIXED_TIES, 1), 0))
         self._turns = sorted(turns, key=lambda turn: turn.at, reverse=True)
         self._counts: Counter[str] = Counter()
         self.seed = seed
@@ -185,11 +186,26 @@ class Tape:
         if self._turns and len(taken) >= self._turns[-1].at:
             self._draw = _UniformSampler(random.Random(self._turns.pop().seed)).draw
         value = self._given[len(taken)] % n if len(taken) < len(self._given) else self._draw(name, n)
+        return self._record(name, n, value)
+
+    def break_tie(self, name: str, n: int) -> int:
+        """Return a value like :meth:`choose`, but leave the values that a seed generates for other choices the same."""
+        if self._has_fixed_ties:
+            return 0
+        position, value = len(self.taken), 0
+        if position < len(self._given):
+            value = self._given[position] % n
+        elif self._draw is not _choose_zero:
+            value = int(random.Random(f"{self.seed} {position}").random() * n)
+        return self._record(name, n, value)
+
+    def _record(self, name: str, n: int, value: int) -> int:
+        """Record and return the result of a choice, which is ``value`` unless an edit overrides it."""
         if self._edits:
             self._counts[name] += 1
             override = self._edits.pop((name, self._counts[name]), None)
             value = value if override is None else override % n
-        taken.append(value)
+        self.taken.append(value)
         self.names.append(name)
         return value
 

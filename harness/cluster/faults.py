@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 
 from harness.cluster import DATABASES, Database
@@ -163,10 +163,15 @@ REORDER_DELAYS = (0.0, 0.7, 1.4)
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault on the named ``nodes``. ``nodes`` is empty for HEAL."""
+    """A fault on the named ``nodes``. ``nodes`` is empty for HEAL.
+
+    ``is_clean`` makes NODE_DOWN an orderly shutdown, in which ovn-northd releases its lock. Otherwise, the leader of sb
+    keeps that lock until the connection times out. The ``kind`` backend ignores it.
+    """
 
     kind: FaultKind
     nodes: tuple[str, ...] = ()
+    is_clean: bool = field(default=False, kw_only=True, compare=False, repr=False)
 
     def __str__(self) -> str:
         return f"{self.kind.value} {','.join(self.nodes)}".strip()

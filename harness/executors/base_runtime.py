@@ -160,6 +160,10 @@ class BaseContainer(ABC, Generic[M]):
         self.crash(0)
 
     @abstractmethod
+    def stop_northd(self) -> None:
+        """End ovn-northd, which closes its connections."""
+
+    @abstractmethod
     def pause(self, stop: bool) -> bool:
         """Send SIGSTOP (if ``stop`` is true) or SIGCONT to the servers, and return whether their state changed."""
 
@@ -463,6 +467,9 @@ class MachineFaults:
         """
         if fault.kind in NETWORK_FAULTS - LATENT_FAULTS:
             return self._change_links(fault)
+        if fault.kind is FaultKind.NODE_DOWN and fault.is_clean:
+            for container in filter(None, map(self._machines.container_on, machines)):
+                container.stop_northd()
         return sum([self._inject_on_machine(fault.kind, machine) for machine in machines]) > 0
 
     def _change_links(self, fault: Fault) -> bool:

@@ -225,7 +225,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
     def readdress(self, node: str, address: str) -> None:
         """Restart a node with a different address."""
-        self.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        self.inject(Fault(FaultKind.NODE_DOWN, (node,), is_clean=True))
         with self.guard():
             self.machines.readdress(self._machine(node), address)
             self.kube.readdress(node, address)
@@ -241,7 +241,7 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
 
     def stop_machine(self, node: str) -> None:
         with self.guard():
-            self._faults.inject(Fault(FaultKind.NODE_DOWN, (node,)), [self._machine(node)])
+            self._faults.inject(Fault(FaultKind.NODE_DOWN, (node,), is_clean=True), [self._machine(node)])
 
     def arm(self, plan: FaultPlan) -> None:
         for timed in plan.faults:

@@ -100,7 +100,8 @@ def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...
     them if quorum is lost. A timeout of this last wait is ignored.
     """
     for node in nodes:
-        lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        # The node failed long ago, so its ovn-northd no longer holds the lock.
+        lab.inject(Fault(FaultKind.NODE_DOWN, (node,), is_clean=True))
 
     def is_noticed() -> bool:
         view = lab.view()

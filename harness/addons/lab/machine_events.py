@@ -186,7 +186,8 @@ class Infrastructure:
                         lambda: any(candidate.name == node and candidate.ready for candidate in lab.view().nodes)
                     )
             case "reboot":
-                yield from self._run_action("stop", node)
+                self._log_step(f"stop {node}")
+                lab.inject(Fault(FaultKind.NODE_DOWN, (node,), is_clean=True))
                 yield REBOOT_DURATION
                 yield from self._run_action("start", node)
             case "label" if argument:

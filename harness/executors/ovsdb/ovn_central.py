@@ -171,6 +171,11 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
         self.processes.stop()
         super().stop()
 
+    def stop_northd(self) -> None:
+        if self._northd is not None:
+            self._northd.kill()
+            self._northd.wait()
+
     def pause(self, stop: bool) -> bool:
         return self.processes.pause(stop)
 

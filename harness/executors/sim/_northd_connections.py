@@ -13,13 +13,15 @@ After a reconnection, it only fetches the recent changes, but the active instanc
 from __future__ import annotations
 
 import hashlib
-from itertools import chain, count
+from itertools import chain
 from math import inf
 
 from fake_raft import Process
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
+from harness.executors.sim._northd_lock import LockQueue
 from harness.executors.sim.container_runtime import SimulatedRuntime
+from harness.executors.sim.machine import SimulatedMachine
 from harness.executors.sim.ovn_central import SimulatedContainer
 
 MIN_BACKOFF = 1.0
@@ -60,13 +62,12 @@ class Session:
         self.server: Process | None = None
         """The server that the session is connected to."""
         self.connected_at = now
-        self.lock_request = now, 0
-        """The time of the request for the lock in sb, and a number that orders the requests made at that time."""
         self.is_usable = False
         """Whether the session is connected to a leader that responds."""
         self._machines = machines
         self._source = container.machine
-        self._target = container.machine
+        self.target = container.machine
+        """The machine of the server that the session last connected to."""
         self._database = database
         # OVS shuffles the addresses. The order is derived from the pod's name, so that saved schedules stay valid.
         prefix = f"{container.pod.name} {database.value} "
@@ -92,8 +93,13 @@ class Session:
             self._replied_at = now + self._size_model.download(self.server, self._database)
             self.synced_at = self._replied_at + self._size_model.parse_seconds(self._database)
 
+    def disconnect(self, now: float) -> None:
+        """End the connection, and schedule the next attempt."""
+        self.server, self.is_usable = None, False
+        self._next_attempt_at = now + self._backoff.next_delay(was_established=True)
+
     def _check_connection(self, server: Process, now: float) -> None:
-        responds = not server.paused and self._machines.is_reachable(self._source, self._target)
+        responds = not server.paused and self._machines.is_reachable(self._source, self.target)
         self.is_usable = responds and server.alive and server.is_leader
         if self.is_usable:
             self.heard_at = now
@@ -102,8 +108,7 @@ class Session:
                 self._backoff.reset()
             elif now < self._replied_at:
                 self._replied_at = inf  # The server failed during the download.
-            self.server = None
-            self._next_attempt_at = now + self._backoff.next_delay(was_established=True)
+            self.disconnect(now)
 
     def _connect(self, now: float) -> None:
         target = self._machines.find_by_address(self._addresses[self._attempts % len(self._addresses)])
@@ -112,18 +117,20 @@ class Session:
             self._next_attempt_at += max(MIN_BACKOFF, self._backoff.delay)  # The attempt times out.
         elif (server := target.server(self._database)) is not None and (server.is_leader or server.paused):
             # The kernel accepts connections for a paused process, so the session waits for its response.
-            self.server, self._target, self.is_usable = server, target, not server.paused
+            self.server, self.target, self.is_usable = server, target, not server.paused
             self.connected_at = self.heard_at = now
-            self.lock_request = now, 0
             return
         self._next_attempt_at += self._backoff.next_delay()
 
 
 class NorthdConnections:
-    """The sessions of all running ovn-northd instances."""
+    """The sessions of all running ovn-northd instances, and their requests for the lock in sb."""
 
-    def __init__(self, machines: SimulatedRuntime) -> None:
+    def __init__(self, machines: SimulatedRuntime, lock_timeout: float) -> None:
+        """``lock_timeout`` is the number of seconds for which an unresponsive instance keeps its request."""
         self._machines = machines
+        self._lock_timeout = lock_timeout
+        self._queues: dict[Process, LockQueue] = {}
         self._sessions: dict[SimulatedContainer, tuple[Session, Session]] = {}
         self._active: tuple[Session, float, float] | None = None
         """The sb session of the last active instance, and the times at which it connected to nb and to sb."""
@@ -131,16 +138,26 @@ class NorthdConnections:
         self._steady_state: tuple[int, list[SimulatedContainer]] | None = None
         """The value of ``network.changes`` and the running instances, if all sessions were usable last time."""
         self._updated_at = 0.0
-        self._request_numbers = count(1)
+        self.last_holder: SimulatedContainer | None = None
+        """The instance that most recently held the lock. By default, it wins a tie."""
 
-    def find_holder(self, preferred: SimulatedContainer | None) -> SimulatedContainer | None:
-        """Return the instance that first requested the lock from the leader of sb. ``preferred`` wins a tie."""
-        ranks = {
-            container: (sb.lock_request, container is not preferred)
-            for container, (_, sb) in self._sessions.items()
-            if sb.is_usable and not container.is_northd_paused
-        }
-        return min(ranks, key=ranks.__getitem__, default=None)
+    def list_queue(self) -> list[SimulatedContainer]:
+        """Return the instances that have requested the lock from the leader of sb, starting with its holder."""
+        leader = self._machines.find_leader(Database.SB)
+        queue = self._queues.get(leader[1]) if leader is not None else None
+        return queue.containers if queue is not None else []
+
+    def find_holder(self) -> SimulatedContainer | None:
+        """Return the instance that holds the lock. It may be unresponsive, and may even have lost power."""
+        return next(iter(self.list_queue()), None)
+
+    def is_active(self, container: SimulatedContainer) -> bool:
+        """Return whether the instance holds the lock, and has not given up its connection to the leader of sb."""
+        leader = self._machines.find_leader(Database.SB)
+        if leader is None or container not in self._sessions or self.find_holder() is not container:
+            return False
+        _, sb = self._sessions[container]
+        return sb.server is leader[1]
 
     def is_connected(self, container: SimulatedContainer, database: Database) -> bool:
         """Return whether the instance has a connection to ``database``. The server may be unresponsive."""
@@ -149,16 +166,36 @@ class NorthdConnections:
         nb, sb = self._sessions[container]
         return (nb if database is Database.NB else sb).server is not None
 
-    def set_paused(self, container: SimulatedContainer, now: float, *, is_paused: bool) -> None:
+    def set_paused(self, container: SimulatedContainer, *, is_paused: bool) -> None:
         """Withdraw or repeat an instance's request for the lock. A paused instance keeps its connections."""
-        if container.is_northd_paused and not is_paused and container in self._sessions:
-            _, sb = self._sessions[container]
-            sb.lock_request = now, next(self._request_numbers)
         container.is_northd_paused = is_paused
+        if is_paused:
+            self.withdraw(container)
+        elif container in self._sessions:
+            _, sb = self._sessions[container]
+            if sb.is_usable and sb.server is not None:
+                self._get_queue(sb.target, sb.server).add([container], None)
+        self._end_steady_state()
+
+    def withdraw(self, container: SimulatedContainer) -> None:
+        """Withdraw an instance's request for the lock from every server that it can reach."""
+        for queue in self._queues.values():
+            queue.withdraw(container)
+        self._end_steady_state()
+
+    def drop_clients(self, server: Process, now: float) -> None:
+        """Close all client connections of ``server``, which also discards its queue for the lock."""
+        self._queues.pop(server, None)
+        for session in chain.from_iterable(self._sessions.values()):
+            if session.server is server:
+                session.disconnect(now)
+        self._end_steady_state()
+
+    def _end_steady_state(self) -> None:
         if self._steady_state is not None:
             self._steady_state = -1, []  # This matches no state, so the next update is not skipped.
 
-    def update(self, now: float, preferred: SimulatedContainer | None) -> bool:
+    def update(self, now: float) -> bool:
         """Update all sessions, and return whether the instance that holds the lock is connected to both leaders."""
         world = self._machines.world
         containers = [item for item in self._machines.containers.values() if item.northd and not item.has_exited]
@@ -171,18 +208,42 @@ class NorthdConnections:
         running, is_steady = {}, world.size_model is None
         for container in containers:
             if container.is_paused:
+                is_steady = False
+                if container in self._sessions:
+                    running[container] = self._sessions[container]
                 continue
             nb, sb = running[container] = self._sessions.get(container) or self._open(container, now)
             nb.update(now)
             sb.update(now)
             is_steady = is_steady and nb.is_usable and sb.is_usable
         self._sessions = running
-        holder = self.find_holder(preferred)
+        self._update_queues(now)
+        holder = self.find_holder()
+        self.last_holder = holder or self.last_holder
+        is_steady = is_steady and not any(queue.has_silent_client for queue in self._queues.values())
         self._steady_state = state if is_steady and holder is not None else None
-        if holder is None:
+        if holder is None or holder not in running or holder.is_paused:
             return False
         nb, sb = running[holder]
-        return nb.is_usable and self._has_recomputed(now, nb, sb)
+        return nb.is_usable and sb.is_usable and self._has_recomputed(now, nb, sb)
+
+    def _update_queues(self, now: float) -> None:
+        requesting = {container: sb for container, (_, sb) in self._sessions.items() if not container.is_northd_paused}
+        for sb in requesting.values():
+            if sb.is_usable and sb.server is not None:
+                self._get_queue(sb.target, sb.server)
+        self._queues = {server: queue for server, queue in self._queues.items() if server.alive}
+        for server, queue in self._queues.items():
+            connected = [container for container, sb in requesting.items() if sb.server is server]
+            queue.drop_closed(now, connected)
+            responding = [item for item in connected if requesting[item].is_usable and not item.is_paused]
+            queue.add(responding, self.last_holder)
+
+    def _get_queue(self, host: SimulatedMachine, server: Process) -> LockQueue:
+        """Return the queue of ``server``, which runs on ``host``. Create it for the first request."""
+        if server not in self._queues:
+            self._queues[server] = LockQueue(self._machines, host, self._lock_timeout)
+        return self._queues[server]
 
     def _has_recomputed(self, now: float, nb: Session, sb: Session) -> bool:
         """Return whether the active instance has computed sb since it took over, reconnected or waited for sb."""

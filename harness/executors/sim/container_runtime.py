@@ -32,6 +32,7 @@ class SimulatedRuntime(BaseRuntime[SimulatedMachine, SimulatedContainer]):
         """The blocked links as (source address, target address, port). The client appears by name, and the port ""
         means all ports.
         """
+        self.on_northd_exit: Callable[[SimulatedContainer], None] = lambda _container: None
 
     def add(self, name: str, address: str) -> SimulatedMachine:
         return self._add(SimulatedMachine(self.world, name, address))
@@ -44,6 +45,15 @@ class SimulatedRuntime(BaseRuntime[SimulatedMachine, SimulatedContainer]):
             for machine in hosts
             if (server := machine.servers.get(database)) is not None and server.alive
         ]
+
+    def find_leader(self, database: Database) -> tuple[SimulatedMachine, Process] | None:
+        """Return the responsive leader of ``database`` with the highest term, and its machine."""
+        leader = None
+        for machine in self.hosts.values():
+            server = machine.servers.get(database)
+            if server is not None and server.is_leader and not server.paused:
+                leader = (machine, server) if leader is None or server.term > leader[1].term else leader
+        return leader
 
     def _create_container(
         self, machine: SimulatedMachine, pod: Pod, exited: Callable[[int], None]

@@ -67,7 +67,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         world = SharedSimState(self._raft_clock, network, tape, raft, spec.election_timer_ms)
         machines = SimulatedRuntime(world, kube_ovn, self._clock)
         super().__init__(spec, Cluster(self._clock, machines, tape, kubernetes), machines)
-        self._northd = Northd(self.machines, self._clock)
+        self._northd = Northd(self.machines, self._clock, kube_ovn.server_probe_interval)
         event_count = self.kube.events.__len__  # Every pod creation, deletion and readiness change adds an event.
         self._client = SimulatedClient(
             self.machines, self._clock, self.now, self._client_addresses, event_count, self._is_northd_connected
@@ -242,7 +242,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
             on_result(None)
             return
         leads = [db for db, server in container.machine.servers.items() if server.is_leader]
-        on_result(LeaderFlags(Database.NB in leads, Database.SB in leads, self._northd.active() is container))
+        on_result(LeaderFlags(Database.NB in leads, Database.SB in leads, self._northd.is_active(container)))
 
     def _notify_checker(self, node: str, database: Database) -> None:
         container = self.machines.container_on(self.machines.require_machine(node))
@@ -257,6 +257,9 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         process = self._machine(node).server(database)
         if process is None or process.paused:
             return Reply(1, UNREACHABLE_MESSAGE)
+        if command[0] == "ovsdb-server/reconnect":
+            self._northd.drop_clients(process)
+            return Reply(0, "")
         if command[0] == "cluster/kick":
             reply = process.kick(command[2])
         elif command[0] == "cluster/change-election-timer":

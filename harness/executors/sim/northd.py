@@ -35,18 +35,18 @@ class Northd:
     An instance whose NODE_IPS lacks the nb leader can still hold the lock. It then copies nothing, and no other
     instance can take over.
 
-    An instance that has lost a leader needs time to reconnect (:attr:`is_connected`). The simulated client counts
-    no new rows in sb during that time. The rows are still sent without that delay, because the order of Raft messages
-    determines how a saved schedule replays.
+    An instance that has lost a leader needs time to reconnect, and an unresponsive holder keeps the lock until its
+    connection times out (:attr:`is_connected`). The simulated client counts no new rows in sb during that time. The
+    rows are still sent without that delay, because the order of Raft messages determines how a saved schedule replays.
     """
 
-    def __init__(self, machines: SimulatedRuntime, clock: SecondsClock) -> None:
+    def __init__(self, machines: SimulatedRuntime, clock: SecondsClock, server_probe_interval: float) -> None:
         self._machines = machines
         self._clock = clock
-        self._connections = NorthdConnections(machines)
+        self._connections = NorthdConnections(machines, lock_timeout=2 * server_probe_interval)
+        machines.on_northd_exit = self._connections.withdraw
         self.is_connected = False
         """Whether the active instance was connected to the leaders of nb and sb at the last poll."""
-        self._holder: SimulatedContainer | None = None
         self._sent: dict[str, float] = {}
         self._done: set[str] = set()
         self._source: tuple[Process, int] | None = None
@@ -59,18 +59,16 @@ class Northd:
         """Poll nb now, and again every :data:`POLL_INTERVAL` seconds."""
         if self._idle != self._machines.world.network.changes:
             self._tick()
-        self.is_connected = self._connections.update(self._clock.now(), self._holder)
+        self.is_connected = self._connections.update(self._clock.now())
         self._clock.call_after(POLL_INTERVAL, self.run)
 
-    def active(self) -> SimulatedContainer | None:
-        """Return the container whose northd holds the lock, or None."""
-        leaders = self._leaders()
-        if leaders is None:
-            return None
-        if self._holder is None or not self._can_hold_lock(self._holder, leaders):
-            containers = self._machines.containers.values()
-            self._holder = next((c for c in containers if self._can_hold_lock(c, leaders)), None)
-        return self._holder
+    def is_active(self, container: SimulatedContainer) -> bool:
+        """Return whether the northd of ``container`` reports that it holds the lock."""
+        return self._connections.is_active(container)
+
+    def drop_clients(self, server: Process) -> None:
+        """Run ``ovsdb-server/reconnect`` on ``server``."""
+        self._connections.drop_clients(server, self._clock.now())
 
     def control(self, machine: SimulatedMachine, command: str) -> Reply:
         """Run a control command, such as ``status`` or ``pause``, on the instance on ``machine``."""
@@ -82,14 +80,12 @@ class Northd:
             case "status" if container.is_northd_paused:
                 return Reply(0, "Status: paused")
             case "status":
-                is_active = self._connections.find_holder(self._holder) is container
-                return Reply(0, ACTIVE_STATUS if is_active else "Status: standby")
+                return Reply(0, ACTIVE_STATUS if self.is_active(container) else "Status: standby")
             case "nb-connection-status" | "sb-connection-status":
                 is_connected = self._connections.is_connected(container, Database(command[:2]))
                 return Reply(0, "connected" if is_connected else NOT_CONNECTED)
             case "pause" | "resume":
-                self._connections.set_paused(container, self._clock.now(), is_paused=command == "pause")
-                self._holder = self._connections.find_holder(self._holder)
+                self._connections.set_paused(container, is_paused=command == "pause")
                 return Reply(0, "")
         return Reply(2, f'"{command}" is not a valid command')
 
@@ -97,32 +93,22 @@ class Northd:
         """Mark these nb rows as already copied before the simulation started."""
         self._done.update(rows)
 
-    def _can_hold_lock(self, container: SimulatedContainer, leaders: Leaders) -> bool:
-        """Return whether the container's northd is running, lists the sb leader, and is not partitioned."""
+    def _can_use_lock(self, container: SimulatedContainer, sb: SimulatedMachine) -> bool:
+        """Return whether the container's northd is running, and can reach the leader of sb on the machine ``sb``."""
         if container.has_exited or not container.northd or container.is_northd_paused:
             return False
-        (nb, _), (sb, _) = leaders
-        machine, reachable = container.machine, self._machines.is_reachable
-        return _is_listed(sb, container) and reachable(machine, nb) and reachable(machine, sb)
+        return _is_listed(sb, container) and self._machines.is_reachable(container.machine, sb)
 
     def _leaders(self) -> Leaders | None:
         """Return the leaders of nb and sb, or None if either database has no leader."""
         changes = self._machines.world.network.changes
         if self._cached_leaders[0] != changes:
-            nb, sb = self._leader(Database.NB), self._leader(Database.SB)
+            nb, sb = map(self._machines.find_leader, (Database.NB, Database.SB))
             self._cached_leaders = changes, (nb, sb) if nb is not None and sb is not None else None
         return self._cached_leaders[1]
 
-    def _leader(self, database: Database) -> tuple[SimulatedMachine, Process] | None:
-        leader = None
-        for machine in self._machines:
-            server = machine.servers.get(database)
-            if server is not None and server.is_leader and not server.paused:
-                leader = (machine, server) if leader is None or server.term > leader[1].term else leader
-        return leader
-
     def _tick(self) -> None:
-        source = self._leader(Database.NB)
+        source = self._machines.find_leader(Database.NB)
         if source is None or not (self._sent or self._source != (source[1], len(source[1].rows() or ()))):
             self._idle = self._machines.world.network.changes
             return
@@ -133,17 +119,15 @@ class Northd:
                 self._send(row, sb)
 
     def _can_copy_rows(self, leaders: Leaders) -> bool:
-        """Return whether the active instance lists the nb leader.
+        """Return whether the instance that holds the lock can reach the nb leader.
 
-        :meth:`active` ignores the back-off, so it can select an instance that has not reconnected to sb. The instance
-        that has connected first holds the lock in that case, and also reports that it is active.
+        If the lock is free or its holder is unreachable, the result is that for the likely next holder.
         """
-        (nb, _), _ = leaders
-        holder = self.active()
-        if holder is not None and _is_listed(nb, holder):
-            return True
-        connected = self._connections.find_holder(holder)
-        return connected is not None and self._can_hold_lock(connected, leaders) and _is_listed(nb, connected)
+        (nb, _), (sb, _) = leaders
+        connections = self._connections
+        candidates = (*connections.list_queue(), connections.last_holder, *self._machines.containers.values())
+        holder = next((item for item in candidates if item is not None and self._can_use_lock(item, sb)), None)
+        return holder is not None and _is_listed(nb, holder) and self._machines.is_reachable(holder.machine, nb)
 
     def _new_rows(self, source: Process) -> list[str]:
         """Return the nb rows to send to sb: new rows, and rows whose confirmation has timed out."""

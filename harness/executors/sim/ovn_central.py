@@ -40,6 +40,9 @@ class MachineNetwork(Protocol):
     def is_reachable(self, source: SimulatedMachine, target: SimulatedMachine) -> bool:
         """Return whether ``source`` can send a request to ``target`` and receive the response."""
 
+    on_northd_exit: Callable[[SimulatedContainer], None]
+    """The callback for a container whose ovn-northd has exited, and so has closed its connections."""
+
 
 class SimulatedContainer(BaseContainer[SimulatedMachine]):
     """A simulated ovn-central container.
@@ -64,8 +67,12 @@ class SimulatedContainer(BaseContainer[SimulatedMachine]):
         self._start_time = clock.now()
         self._queries = RemoteQueries(machine, profile, self._find_reachable, self._call_later)
 
-    def _kill_processes(self) -> None:
+    def stop_northd(self) -> None:
         self.northd = False
+        self._machines.on_northd_exit(self)
+
+    def _kill_processes(self) -> None:
+        self.stop_northd()
         self.machine.kill_all()
 
     def pause(self, stop: bool) -> bool:

@@ -121,7 +121,8 @@ def _inject(lab: LabExecutor, fault: NamedFault, node: str) -> None:
         if delay:
             lab.arm(FaultPlan((TimedFault(delay, Fault(kind, nodes)),)))
         else:
-            lab.inject(Fault(kind, nodes))
+            # A node that is down from the start failed long ago, so its ovn-northd no longer holds the lock.
+            lab.inject(Fault(kind, nodes, is_clean=True))
     if fault.name in _CUSTOM_INJECTORS:
         _CUSTOM_INJECTORS[fault.name](lab, node)
 

@@ -8,8 +8,7 @@ from ci.pinned import V1_16_2
 from harness.cluster import Database, nb_leader
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
-from harness.executors.sim import _northd_connections
-from harness.executors.sim._northd_connections import Backoff
+from harness.executors.sim._northd_connections import Backoff, NorthdConnections
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
@@ -80,7 +79,8 @@ def test_early_transfer_prevents_stall_in_sb(verb, seed, can_move_lock, monkeypa
 
 @pytest.mark.slow
 def test_rehearsal_reports_backoff_but_gate_does_not_count_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_northd_connections.NorthdConnections, "update", lambda _self, now, _preferred: now % 100 < 60)
+    update = NorthdConnections.update
+    monkeypatch.setattr(NorthdConnections, "update", lambda self, now: update(self, now) and now % 100 < 60)
     summary = single_run.run(Case(PlanRequest("guarded", "add", SPARE), SPEC))
     assert summary.verdict is Verdict.DONE
     assert summary.stalls[1] >= 39

@@ -47,11 +47,14 @@ class NodePower:
         self._scheduled: dict[str, PendingShutdown] = {}
         self._pending_sets: set[frozenset[str]] = set()
 
-    def stop(self, node: str, *, reboots: bool) -> None:
-        """Power off ``node`` immediately. If ``reboots`` is set, power it on after :data:`REBOOT_DURATION` seconds."""
+    def stop(self, node: str, *, reboots: bool, is_clean: bool = True) -> None:
+        """Power off ``node`` immediately. If ``reboots`` is set, power it on after :data:`REBOOT_DURATION` seconds.
+
+        Without ``is_clean``, no process gets to close its connections.
+        """
         if reboots:
             self._cluster.arm(FaultPlan((TimedFault(REBOOT_DURATION, Fault(FaultKind.NODE_UP, (node,))),)))
-        self._cluster.inject(Fault(FaultKind.NODE_DOWN, (node,)))
+        self._cluster.inject(Fault(FaultKind.NODE_DOWN, (node,), is_clean=is_clean))
 
     def schedule(self, node: str, delay: float, *, reboots: bool) -> None:
         """Stop ``node`` in ``delay`` simulated seconds, instead of any shutdown that is pending there."""

@@ -31,16 +31,17 @@ def decline(program: str, call: ProgramCall, supported: str) -> Unknown:
 async def _run_halt(power: NodePower, node: str, program: str, call: ProgramCall) -> int:
     """Run ``reboot``, ``poweroff`` or ``halt``, which are one program with different default actions."""
     actions, operands = parse_options(
-        program, call.words, "reboot p|poweroff halt", ignored="f|force d|no-wtmp n|no-sync no-wall i h"
+        program, call.words, "reboot p|poweroff halt f|force", ignored="d|no-wtmp n|no-sync no-wall i h"
     )
+    is_forced = "f" in actions  # The program then calls the kernel directly, and systemd stops no process.
     reboots = program == "reboot" or "reboot" in actions
     # The manual says that `reboot -p` powers off, but systemd's code reboots.
-    is_ambiguous = reboots and bool(actions.keys() - {"reboot"})
+    is_ambiguous = reboots and bool(actions.keys() - {"reboot", "f"})
     # Only a reboot accepts an argument. It is meant for the firmware, and the common `now` has no effect.
     has_valid_operands = not operands or (reboots and operands == ["now"])
     if is_ambiguous or not has_valid_operands:
         raise decline(program, call, "a plain reboot, poweroff or halt")
-    power.stop(node, reboots=reboots)
+    power.stop(node, reboots=reboots, is_clean=not is_forced)
     return 0
 
 
