@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, saved_fields, workload_settings
+from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, rollout_hold, saved_fields, workload_settings
 from harness.cluster.helm_annotations import read_helm_annotations
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.logs.pod_messages import find_pod_messages
@@ -154,7 +154,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
     main = container_named(spec["template"]["spec"], container)
     saved, min_ready_seconds = saved_fields.read(item["metadata"]), spec.get("minReadySeconds", 0)
     # Plans and advice treat a held rollout like a paused one, because neither finishes by itself.
-    is_held = min_ready_seconds == HOLD_SECONDS and not daemon and not spec.get("paused")
+    is_held = not daemon and rollout_hold.is_held(spec)
     if is_held:
         min_ready_seconds = saved.get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     return Workload(

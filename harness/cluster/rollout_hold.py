@@ -7,6 +7,9 @@ Only the first pod can be held. The new value also applies to the pods that were
 count them as unavailable and delete no pod. A higher ``maxUnavailable`` would make up for them, but another client's
 change of the template could then stop several members together. The first pod matters most, because a replacement
 kicks the old member only after it.
+
+A held rollout must not be left unattended. Its new pod is unavailable, so a change of the template lets Kubernetes
+delete that pod at once, in addition to the pod that a scale-down deletes. A paused rollout ignores the template.
 """
 
 from __future__ import annotations
@@ -40,6 +43,11 @@ def request_hold() -> Iterator[None]:
 def is_hold_requested() -> bool:
     """Check whether the caller is in a block of :func:`request_hold`."""
     return _is_requested.get()
+
+
+def is_held(spec: Mapping[str, Any]) -> bool:
+    """Check whether a Deployment with ``spec`` is resumed, and only the hold keeps its rollout from continuing."""
+    return spec.get(saved_fields.MIN_READY_SECONDS) == HOLD_SECONDS and not spec.get("paused")
 
 
 def needs_release(workload: Workload | None) -> bool:

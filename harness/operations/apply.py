@@ -116,6 +116,11 @@ class LockedCluster:
             return False
         return (record.procedure, record.words) == (request.procedure, request.description)
 
+    def pause_held_rollout(self) -> None:
+        """Pause a rollout that a killed run has left held. Call this first, because any later check can refuse."""
+        if not self._settings.dry_run and self.executor.pause_held_rollout():
+            self._callbacks.on_message(f"paused the rollout of {CENTRAL}, which an interrupted run had left resumed")
+
     def restore_election_timers(self) -> None:
         """Restore the timers that a killed run has left raised. A plan does that itself when it ends."""
         if not self._settings.dry_run:

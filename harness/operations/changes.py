@@ -72,6 +72,7 @@ def apply_change(
     validate_request(plan_request)
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
+            locked.pause_held_rollout()
             plan_request = with_recorded_address(plan_request, locked)
             outcome = locked.run_plan(
                 plan_request, plan_request.saved or (expected(locked.executor) if expected else None)
@@ -116,6 +117,7 @@ def resume_change(
     journal_record = read_run_record(journal, cluster.uid) if journal is not None else None
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
+            locked.pause_held_rollout()
             record, view = journal_record or find_run_to_resume(locked), locked.executor.view()
             if journal_record is not None and record.verb == PlanVerb.RESTORE:
                 record = _find_current_record(locked, record)
@@ -228,6 +230,7 @@ def abort_inactive_run(
     notify = callbacks.on_message
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
+            locked.pause_held_rollout()
             record, current = last_unfinished_run(locked), locked.executor.view()
             current = with_backups(current, locked.lock.runs)
             if record.verb in REBUILD_VERBS and (

@@ -17,9 +17,11 @@ from harness.cluster.view import DatabaseCopy
 from harness.procedures.advice_tags import (
     Advice,
 )
+from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_HELD_ROLLOUT
 from harness.procedures.diagnosis.failing_pods import Quote, evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
+from harness.procedures.steps import PauseRollout
 from harness.util.tagged_text import find_tag, has_tag
 
 
@@ -184,6 +186,7 @@ def build_status_report(
             blockers = sorted(unresolved, key=lambda check: bool(check.hosts) and changed_hosts.issuperset(check.hosts))
         if blockers and not change.live:
             change = replace(change, first=blockers[0].todo, commands=blockers[0].commands)
+        change = _advise_pause_first(view, change)
         # All findings other than the blockers result from the incomplete change, so their fix is to finish it.
         todo = "wait for the current run to finish" if change.live else f"finish the change: {change.command}"
         findings = tuple(
@@ -194,6 +197,17 @@ def build_status_report(
     is_settled = change is None and health.all_member_hosts(view) == set(view.node_ips)
     deferred = tuple(workload.name for workload in find_deferred(view)) if is_settled else ()
     return StatusReport(tuple(_database_row(view, db) for db in DATABASES), nodes, findings, change, copies, deferred)
+
+
+def _advise_pause_first(view: ClusterView, change: IncompleteChange) -> IncompleteChange:
+    """Return ``change`` with a pause as its first action, if the rollout is held and no run is going to pause it."""
+    central = view.workload(CENTRAL)
+    if change.live or central is None or not central.is_held:
+        return change
+    first = PAUSE_HELD_ROLLOUT
+    if change.first or change.commands:
+        first = f"{first}. Then run ovnswap status again, because there is more to fix"
+    return replace(change, first=first, commands=PauseRollout(CENTRAL).commands(view))
 
 
 def _find_firewall_problems(view: ClusterView, findings: Sequence[Check]) -> list[Check]:
@@ -231,7 +245,11 @@ def _detect_manual_change(
     if not (findings and is_rollout_controlled(view)):
         return None
     remaining = RemedyFinder(view, (files or {}).get).find_remaining_change()
-    seen = f"an ovnswap plan has paused the rollout of {CENTRAL}" + (f" ({remaining.description})" if remaining else "")
+    central = view.workload(CENTRAL)
+    state = "held" if central is not None and central.is_held else "paused"
+    seen = f"an ovnswap plan has {state} the rollout of {CENTRAL}" + (
+        f" ({remaining.description})" if remaining else ""
+    )
     next_step, commands = (
         (f"ovnswap plan {remaining.quoted_arguments}", ()) if remaining else (findings[0].todo, findings[0].commands)
     )

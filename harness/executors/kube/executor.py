@@ -13,7 +13,17 @@ from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 
-from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, Report, Versions, kube_objects
+from harness.cluster import (
+    DATABASES,
+    ClusterView,
+    Database,
+    Node,
+    NodeFiles,
+    Report,
+    Versions,
+    kube_objects,
+    rollout_hold,
+)
 from harness.cluster.addresses import host_of
 from harness.cluster.backup_sources import can_block_server
 from harness.cluster.chassis import delete_command
@@ -155,6 +165,20 @@ class KubernetesExecutor(ClusterExecutor):
         stale_holder = lock.acquire(outwait_holder=outwait_holder)
         self.lock = lock
         return stale_holder
+
+    def pause_held_rollout(self) -> bool:
+        """Pause the rollout of ovn-central if an earlier run has left it held, and return whether it was held.
+
+        No server is queried, because that can take long during an outage.
+        """
+        central = self.objects.find("Deployment", self.installation.namespace, CENTRAL)
+        if central is None or not rollout_hold.is_held(central["spec"]):
+            return False
+        self._patcher.set_baseline("Deployment", central)
+        self.pause(CENTRAL)
+        # The pause belongs to the earlier run. If this run is refused, it must not replace that run's record.
+        self.api.has_sent_change = False
+        return True
 
     @contextmanager
     def dry_run(self) -> Iterator[None]:

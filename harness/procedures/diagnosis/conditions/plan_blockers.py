@@ -22,8 +22,11 @@ from harness.procedures.diagnosis.servers import (
     describe_last_contact,
     pods_are_listed,
 )
+from harness.procedures.steps import PauseRollout
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.tagged_text import find_tag, has_tag
+
+PAUSE_HELD_ROLLOUT = "pause the rollout, because an upgrade or another change of the Deployment can now cost quorum"
 
 
 def refusals_with_id(checks: Iterable[Check], name: str) -> list[Check]:
@@ -77,19 +80,22 @@ def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check
         return
     at = f"deployment/{CENTRAL} -n {view.namespace}"
     addresses = len({pod.env.get("NODE_IPS") for pod in pods}) > 1
+    commands: tuple[str, ...] = ()
     if workload.paused:
         state = "held by a long minReadySeconds" if workload.is_held else "paused"
         seen = f"the rollout of {CENTRAL} is {state}" + (", and its pods have different NODE_IPS" if addresses else "")
         todo = "if an ovnswap run was interrupted, rerun its command to resume it"
+        if workload.is_held:
+            todo, commands = PAUSE_HELD_ROLLOUT, PauseRollout(CENTRAL).commands(view)
         # Resuming a run's rollout by hand would restart the members without checks.
-        if not has_temporary_min_ready(workload):
+        elif not has_temporary_min_ready(workload):
             todo += f"; otherwise find out who paused the rollout before you resume it: kubectl rollout resume {at}"
     else:
         seen = f"another rollout of {CENTRAL} is in progress: its pods use {templates} different templates"
         is_stuck = view.knows(Fact.LABELLED) and workload.replicas > len(view.labelled())  # A pod cannot be scheduled.
         todo = "" if is_stuck else f"wait for it to finish: kubectl rollout status {at}"
     evidence = tuple(f"pod {pod.name}: template {pod.template or '?'}" for pod in pods)
-    yield Observation(seen, "a plan could not control the order in which the pods restart", todo, (), evidence)
+    yield Observation(seen, "a plan could not control the order in which the pods restart", todo, commands, evidence)
 
 
 @condition("GHOST", suppressed_ids=("ALIVE",), has_plan_check=True)
