@@ -152,7 +152,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
     )
     updated, ready, available, current = (status.get(name, 0) for name in names)
     main = container_named(spec["template"]["spec"], container)
-    saved, min_ready_seconds = saved_fields.read(item["metadata"]), spec.get("minReadySeconds", 0)
+    saved, min_ready_seconds = saved_fields.read_trusted(item), spec.get("minReadySeconds", 0)
     # Plans and advice treat a held rollout like a paused one, because neither finishes by itself.
     is_held = not daemon and rollout_hold.is_held(spec)
     if is_held:
@@ -325,7 +325,7 @@ def pending_template_change(item: Object, pods: Iterable[Object], own_variable: 
     ``own_variable`` is ovnswap's field manager name, which is never reported as the author of the change.
     """
     spec = item["spec"]
-    temporary = saved_fields.read(item["metadata"]).get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
+    temporary = saved_fields.read_trusted(item).get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     if not spec.get("paused") or spec.get("minReadySeconds") in (BRAKE, HOLD_SECONDS, temporary):
         return ()
     name = item["metadata"]["name"]

@@ -68,8 +68,7 @@ def build_hold_patch(progress_deadline: int) -> dict[str, Any]:
     spec: dict[str, Any] = {"paused": False, saved_fields.MIN_READY_SECONDS: HOLD_SECONDS}
     if progress_deadline > HOLD_SECONDS:
         return {"spec": spec}
-    # Kubernetes rejects a minReadySeconds that is not below the deadline.
-    spec[saved_fields.PROGRESS_DEADLINE] = HOLD_SECONDS + 1
+    spec[saved_fields.PROGRESS_DEADLINE] = saved_fields.HOLD_PROGRESS_DEADLINE
     annotation = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.PROGRESS_DEADLINE]
     return {"metadata": {"annotations": {annotation: str(progress_deadline)}}, "spec": spec}
 

@@ -16,6 +16,8 @@ from harness.cluster.rollout_order import BRAKE, HOLD_SECONDS
 
 MIN_READY_SECONDS, REPLICAS = "minReadySeconds", "replicas"
 PROGRESS_DEADLINE = "progressDeadlineSeconds"
+HOLD_PROGRESS_DEADLINE = HOLD_SECONDS + 1
+"""The progress deadline during a hold. Kubernetes rejects a minReadySeconds that is not below the deadline."""
 ANNOTATIONS_BY_FIELD = {MIN_READY_SECONDS: "ovnswap/previous-min-ready-seconds", REPLICAS: "ovnswap/previous-replicas"}
 ANNOTATIONS_BY_FIELD[PROGRESS_DEADLINE] = "ovnswap/previous-progress-deadline-seconds"
 ELECTION_TIMERS = {database: f"election-timer-{database}" for database in DATABASES}
@@ -31,6 +33,17 @@ def read(metadata: Mapping[str, Any]) -> dict[str, int]:
     annotations = metadata.get("annotations") or {}
     texts = {field: str(annotations.get(key, "")) for field, key in ANNOTATIONS_BY_FIELD.items()}
     return {field: int(text) for field, text in texts.items() if re.fullmatch("[0-9]{1,9}", text)}
+
+
+def read_trusted(item: Mapping[str, Any]) -> dict[str, int]:
+    """Return the saved values of the workload ``item``, without a progress deadline that no hold overrides now.
+
+    A ReplicaSet keeps the annotations that its Deployment had, and ``kubectl rollout undo`` copies them back.
+    """
+    saved = read(item["metadata"])
+    if item["spec"].get(PROGRESS_DEADLINE) != HOLD_PROGRESS_DEADLINE:
+        saved.pop(PROGRESS_DEADLINE, None)
+    return saved
 
 
 def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) -> dict[str, Any]:

@@ -73,7 +73,10 @@ release_first() (
 # FIELDS are further fields of the spec.
 end_hold() (
   key=ovnswap/previous-progress-deadline-seconds
-  saved=$(central "{.metadata.annotations['$key']}") || exit
+  saved=$(central "{.metadata.annotations['$key']}") &&
+    deadline=$(central '{.spec.progressDeadlineSeconds}') || exit
+  # kubectl rollout undo can bring back the annotation of an earlier hold.
+  [ "$deadline" = 31536001 ] || saved=''
   spec="$1\"minReadySeconds\":30"
   if printf '%s\n' "$saved" | grep -Eqx '[0-9]+'; then
     spec="$spec,\"progressDeadlineSeconds\":$saved"

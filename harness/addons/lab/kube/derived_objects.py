@@ -51,10 +51,10 @@ class DerivedObjects:
             }
             prefix, owner = REVISION_ANNOTATION.rpartition("/")[0], self._kube.deployments.get(replicaset.deployment)
             meta = self._build_metadata("ReplicaSet", replicaset.name, replicaset.created, labels) | {"generation": 1}
-            selector, wait = {"matchLabels": labels}, 0.0
+            selector, wait = {"matchLabels": labels}, replicaset.min_ready_seconds
             if owner is not None:
                 meta["ownerReferences"] = [owner_reference(owner)]
-                selector, wait = owner.item["spec"]["selector"], owner.min_ready_seconds
+                selector = owner.item["spec"]["selector"]
                 if owner.template_hash == replicaset.template_hash:
                     self._annotations[replicaset.uid] = owner.item["metadata"].get("annotations") or {}
             copied = {
@@ -74,6 +74,7 @@ class DerivedObjects:
                 "metadata": meta,
                 "spec": {
                     "replicas": replicaset.replicas,
+                    **({"minReadySeconds": wait} if wait else {}),
                     "selector": selector
                     | {"matchLabels": selector.get("matchLabels", {}) | {HASH_LABEL: replicaset.template_hash}},
                     "template": {**template, "metadata": {**template["metadata"], "labels": labels}},
