@@ -8,7 +8,7 @@ The protocols from :class:`FileChecks` to :class:`LabResources` declare optional
 subset of them. A run continues without these methods, with the following effects:
 
 - Without ``compact_log``, a recovery reports that the members keep the bootstrap snapshot.
-- Without ``control_northd``, a run does not transfer ovn-northd's lock, so sb can stall for longer.
+- Without :class:`NorthdControl`, a run neither transfers nor frees ovn-northd's lock, so sb can stall for longer.
 - Without ``probe_client_ports``, a run warns that the members' client ports were not checked.
 - Without ``file_damage``, files count as unverified. Without ``check_conversion``, a recovery does not start.
 """
@@ -263,6 +263,12 @@ def control_northd(executor: Executor, node: str, *commands: str) -> Reply:
     return send(node, *commands) if send is not None else Reply(1, "this backend cannot control ovn-northd")
 
 
+def reconnect_sb_clients(executor: Executor, node: str) -> Reply:
+    """Call the optional method :meth:`NorthdControl.reconnect_sb_clients`. The reply fails if the executor lacks it."""
+    send = find_optional_method(executor, NorthdControl.reconnect_sb_clients)
+    return send(node) if send is not None else Reply(1, "this backend cannot disconnect clients")
+
+
 def probe_client_ports(executor: Executor, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
     """Call the optional method :meth:`ClientPorts.probe_client_ports`. Without it, every result is unknown."""
     probe = find_optional_method(executor, ClientPorts.probe_client_ports)
@@ -432,7 +438,7 @@ class AllContainers(Protocol):
 
 
 class NorthdControl(Protocol):
-    """An optional method that decides which ovn-northd is active. It changes neither Raft nor Kubernetes."""
+    """Optional methods that decide which ovn-northd is active. They change neither Raft nor Kubernetes."""
 
     def control_northd(self, node: str, *commands: str) -> Reply:
         """Send each of ``commands`` to the ovn-northd on ``node``.
@@ -440,6 +446,9 @@ class NorthdControl(Protocol):
         The commands are ``status``, ``pause``, ``resume``, ``nb-connection-status`` and ``sb-connection-status``. A
         failed command does not prevent the next one. The reply has all output, and the exit code of the last command.
         """
+
+    def reconnect_sb_clients(self, node: str) -> Reply:
+        """Send ``ovsdb-server/reconnect`` to the sb server on ``node``, which closes all connections of its clients."""
 
 
 class FileContents(Protocol):

@@ -66,9 +66,10 @@ class History:
         return True
 
     def without_backoff(self) -> History:
-        """Return the history as it would be if a simulated ovn-northd reconnected immediately.
+        """Return the history as it would be if a simulated ovn-northd reconnected and got its lock immediately.
 
         Verdicts use this history. The back-off depends on which leader OVSDB chooses, so no procedure can limit it.
+        The lock is only delayed by a fault that makes its holder unresponsive, as in an idle cluster.
         """
         return self.undelayed or self
 

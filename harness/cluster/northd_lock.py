@@ -2,7 +2,7 @@
 
 The leader of sb grants the lock in the order of the requests. ``pause`` withdraws an instance's request, and ``resume``
 repeats it, so the two commands move that instance to the end of the queue. The queue is rebuilt in an unpredictable
-order whenever sb gets a new leader.
+order whenever sb gets a new leader. An instance whose node stops responding keeps its place for up to 120 s.
 """
 
 from __future__ import annotations
@@ -10,9 +10,12 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from harness.cluster import CENTRAL, ClusterView, Database, Pod, health, nb_leader
+from harness.cluster.addresses import host_of
 
 REQUEUE = ("pause", "resume")
 """The control commands that move an ovn-northd to the end of the lock's queue."""
+
+STATUS_PREFIX = "Status: "
 
 ACTIVE_STATUS = "Status: active"
 """The reply to the control command ``status`` from the instance that holds the lock."""
@@ -21,6 +24,7 @@ ACTIVE_STATUS = "Status: active"
 QUERY = ("status", "nb-connection-status", "sb-connection-status")
 """The control commands that show whether an ovn-northd holds the lock, and whether it is connected to both leaders."""
 
+CONNECTED = "connected"
 NOT_CONNECTED = "not connected"
 """The reply to a connection query from an instance that is searching for a leader."""
 
@@ -82,6 +86,37 @@ def find_pods_of_failed_members(view: ClusterView) -> list[Pod]:
 def _find_reachable_pods(view: ClusterView) -> list[Pod]:
     unreachable = {report.node for report in view.reports if report.query_failed}
     return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node not in unreachable]
+
+
+def find_unresponsive_hosts(view: ClusterView) -> frozenset[str]:
+    """Return the hosts of the members and pods that may have stopped without closing their connections.
+
+    A host is left out if its node responds and shows that the container has exited, as in every planned restart.
+    """
+    pods = view.pods_of(CENTRAL)
+    hosts = {*health.member_hosts(view, Database.SB), *(pod.address for pod in pods if pod.address)}
+    ready = {pod.address for pod in pods if pod.active and pod.ready}
+
+    def may_still_run(host: str) -> bool:
+        node = view.node_at(host)
+        if host in ready or node is None or not node.ready:
+            return True
+        report = view.report(Database.SB, node.name)
+        return report is not None and (report.query_failed or report.status is not None)
+
+    return frozenset(filter(may_still_run, hosts - health.live_hosts(view, Database.SB)))
+
+
+def find_silent_hosts(view: ClusterView) -> frozenset[str]:
+    """Return the unresponsive hosts from which the leader of sb has not received a recent message either.
+
+    A failed query alone proves nothing, because ovn-northd keeps working on a node whose kubelet is down.
+    """
+    if (pair := view.leader(Database.SB)) is None:
+        return frozenset()
+    _, leader = pair
+    heard = {host_of(entry.address) for entry in leader.servers if leader.has_heard_from(entry)}
+    return find_unresponsive_hosts(view) - heard
 
 
 def has_incomplete_pods(view: ClusterView) -> bool:

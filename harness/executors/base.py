@@ -476,6 +476,9 @@ class ClusterExecutor(Backend, ABC):
     def compact_log(self, database: Database, via: str) -> Reply:
         return self.send_command(database, via, "ovsdb-server/compact", database.schema)
 
+    def reconnect_sb_clients(self, node: str) -> Reply:
+        return self.send_command(Database.SB, node, "ovsdb-server/reconnect")
+
     def set_election_timer(self, database: Database, via: str, milliseconds: int) -> Reply:
         return self.send_command(database, via, "cluster/change-election-timer", database.schema, str(milliseconds))
 

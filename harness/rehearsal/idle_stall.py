@@ -13,8 +13,11 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.worst_stalls import Stall
 
-PERMANENT_FAULT_SECONDS = 120.0
-"""The simulated seconds for which an idle cluster keeps a fault that does not end by itself."""
+PERMANENT_FAULT_SECONDS = 180.0
+"""The simulated seconds for which an idle cluster keeps a fault that does not end by itself.
+
+A lost node can keep ovn-northd's lock for 120 s, and the cluster must have time to recover from that.
+"""
 
 
 def measure_idle_stall(case: Case, is_stopped: Callable[[], bool] = lambda: False) -> Stall | None:

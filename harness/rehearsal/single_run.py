@@ -96,7 +96,10 @@ WRITE_TIMEOUT = 20.0
 """The simulated seconds allowed for a write to succeed once there is a leader. ovn-northd pauses for up to 8 s."""
 
 SELF_RECOVERY_SECONDS = 60.0
-"""The simulated seconds in which writes normally resume after a fault: an election, and ovn-northd's back-off."""
+"""The simulated seconds in which writes normally resume after a fault, which can take several elections.
+
+This excludes the waits for ovn-northd's back-off and for the lock of an unresponsive instance, which end by themselves.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -595,7 +598,7 @@ class RehearsalRun:
             skipped_steps=self._skipped_steps,
             switch_restarts=self._oracle.observer.read_switch_restarts(),
             repaired_at=self._repaired_at,
-            stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(self._history, self._repaired_at),
+            stalls_until_repair=self._repaired_at is not None and _has_lasting_stall(undelayed, self._repaired_at),
             stalls_until_rerun=_is_longest_stall_lasting(self._history, self._rerun_times),
         )
 
@@ -644,7 +647,7 @@ def _is_longest_stall_lasting(history: History, times: list[float]) -> bool:
         return False
     gaps = (gap for database in DATABASES for gap in history.stalls(database, SELF_RECOVERY_SECONDS))
     start, end = max(gaps, key=lambda gap: gap[1] - gap[0], default=(0.0, 0.0))
-    return any(start + SELF_RECOVERY_SECONDS <= at <= end for at in times)
+    return any(start <= at <= end and _has_lasting_stall(history.without_backoff(), at) for at in times)
 
 
 def _has_running_majority(view: ClusterView) -> bool:

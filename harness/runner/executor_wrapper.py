@@ -28,6 +28,7 @@ from harness.executor import (
     control_northd,
     previous_log,
     probe_client_ports,
+    reconnect_sb_clients,
     set_env_in_all_containers,
 )
 
@@ -150,6 +151,9 @@ class ExecutorWrapper:
     def control_northd(self, node: str, *commands: str) -> Reply:
         """Forward the commands without :meth:`perform`, because no property depends on which ovn-northd is active."""
         return control_northd(self.inner, node, *commands)
+
+    def reconnect_sb_clients(self, node: str) -> Reply:
+        return reconnect_sb_clients(self.inner, node)
 
     def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
         self.perform(_SetEnvInAllContainers(kind, workload, name, value))

@@ -107,7 +107,8 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     - the random part of the election timeout, up to 1 s;
     - the reconnection backoff of 1, 2, 4 and 8 s;
     - an extra second to detect a dead peer (ovsdb/raft.c);
-    - ovn-northd's minimum probe interval of 1 s.
+    - ovn-northd's minimum probe interval of 1 s;
+    - the servers' probe interval for clients, which is at least 5 s.
     """
 
     name = "ovsdb"

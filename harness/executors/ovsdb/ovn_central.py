@@ -23,7 +23,7 @@ from fake_kube.start_script import HealthFacts, is_central_healthy
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import raft_address, split_list
 from harness.executors.base_runtime import BaseContainer, ResultCallback
-from harness.executors.ovsdb import database_files, jsonrpc
+from harness.executors.ovsdb import database_files, jsonrpc, listener
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
 from harness.executors.ovsdb.machine import ContainerProcesses, Over, ProcessMachine, ToolOutput
@@ -420,7 +420,14 @@ class ProcessContainer(BaseContainer[ProcessMachine]):
     def _start_server(self, db: Database) -> str:
         log_name = f"ovsdb-server-{db}.out"
         self.machine.control_socket_path(db).unlink(missing_ok=True)
-        process = self.machine.servers[db] = self.processes.start(server_command(self.machine, db), log=log_name)
+        command = server_command(self.machine, db)
+        if db is Database.SB:  # The interval determines how long an unresponsive ovn-northd keeps its lock.
+            interval_ms = round(1000 * self._profile.server_probe_interval * self._scale)
+            tools, command = listener.set_probe_interval(command, interval_ms, self.machine.run / "sb_listener.db")
+            for tool in tools:
+                if error := _error_message(self.processes.run_tool(*tool)):
+                    return error
+        process = self.machine.servers[db] = self.processes.start(command, log=log_name)
         self.machine.disk.attach_tracer(db, process.pid)
         error = await_started(process, self.machine.control_socket_path(db), self.machine.log / log_name)
         if self.has_exited:

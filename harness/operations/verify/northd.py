@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
-from harness.cluster.northd_lock import ACTIVE_STATUS
+from harness.cluster.northd_lock import ACTIVE_STATUS, STATUS_PREFIX
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.executor import Reply
 from harness.operations.verify.not_checked import mark_failed_queries, report_not_checked
@@ -21,7 +21,7 @@ NORTHD = "NORTHD"
 RECHECK_SECONDS, POLL_SECONDS = 30.0, 5.0
 """After an election of sb, no instance is active until one has reconnected, with a back-off of up to 8 s."""
 
-_STATUS, _PAUSED = "Status: ", "Status: paused"
+_PAUSED = "Status: paused"
 
 
 def verify_northd(view: ClusterView, executor: KubernetesExecutor) -> Check:
@@ -43,7 +43,7 @@ def verify_northd(view: ClusterView, executor: KubernetesExecutor) -> Check:
 
 def _report_inactive(view: ClusterView, replies: dict[str, Reply]) -> Check:
     # The active instance does not respond while it recomputes a large sb.
-    if unknown := [node for node, reply in replies.items() if _STATUS not in reply.text]:
+    if unknown := [node for node, reply in replies.items() if STATUS_PREFIX not in reply.text]:
         error = clean(replies[unknown[0]].text[:200]) or "no response"
         why = f"no other instance is active, and the query failed on {join_names(unknown)}: {error}"
         todo = "rerun this command, because the instance may be busy; ovnswap verify --canary shows whether it works"

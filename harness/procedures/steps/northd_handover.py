@@ -1,21 +1,25 @@
-"""Hand ovn-northd's lock to an instance that can reach the leaders, while pods have different NODE_IPS."""
+"""Hand ovn-northd's lock to an instance that can reach the leaders."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from enum import Enum, auto
 
-from harness.cluster import DATABASES, ClusterView, Database, Pod, health, nb_leader, northd_lock
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive
-from harness.executor import Executor, Reply, control_northd
+from harness.executor import Executor, Reply, control_northd, reconnect_sb_clients
 from harness.procedures.steps._polling import poll_for
+from harness.procedures.steps.warnings import report_warning
 
 _HANDOVER_TIMEOUT = 45.0
 """The time for an instance to reconnect and take the lock, in seconds on the executor's clock.
 
 An instance that has backed off tries one address every 8 s, so it needs up to 40 s with five members.
 """
+
+_RECONNECT_TIMEOUT = 10.0
+"""The time for the instances to reconnect to a leader that has disconnected them. They normally need one second."""
 
 
 class Handover(Enum):
@@ -26,7 +30,7 @@ class Handover(Enum):
     PENDING = auto()
     """A suitable instance exists, but it is still reconnecting or does not have the lock yet."""
     IMPOSSIBLE = auto()
-    """No suitable instance exists or responds."""
+    """No suitable instance exists or responds, or the lock cannot be freed."""
 
 
 def _send(executor: Executor, pod: Pod, *commands: str) -> Reply:
@@ -40,7 +44,68 @@ def _is_active(executor: Executor, pod: Pod) -> bool:
     return northd_lock.ACTIVE_STATUS in _send(executor, pod, "status").text
 
 
+def is_lock_stuck(executor: Executor, view: ClusterView, silent_hosts: Collection[str]) -> bool:
+    """Return whether an instance on one of ``silent_hosts`` holds the lock, without using it.
+
+    No command shows the holder of a lock. It must be on a silent host if an instance waits for the lock, and no
+    instance elsewhere can have it.
+    """
+    if not silent_hosts:
+        return False
+    unreachable = {report.node for report in view.reports if report.query_failed}
+    is_waiting = False
+    for pod in view.pods_of(CENTRAL):
+        is_silent = pod.address in silent_hosts
+        if pod.node is None or (is_silent and pod.node in unreachable):
+            continue  # An exec would wait for its timeout.
+        status = _send(executor, pod, "status").text
+        if northd_lock.ACTIVE_STATUS in status:
+            return False
+        if is_silent:
+            continue
+        if pod.ready and pod.active and northd_lock.STATUS_PREFIX not in status:
+            return False  # The active instance does not respond while it recomputes a large sb.
+        if northd_lock.is_running(status) and not is_waiting:
+            is_waiting = _send(executor, pod, "sb-connection-status").text.strip() == northd_lock.CONNECTED
+    return is_waiting
+
+
+def free_lock(executor: Executor, view: ClusterView) -> bool:
+    """Make the leader of sb disconnect its clients, which ends all their locks. Return whether an instance took over.
+
+    The clients reconnect, as they do when a pod restarts, and Raft is not affected. A leadership transfer would also
+    free the lock, but it can restart the leader's container while another member is already down.
+    """
+    if (leader := view.leader(Database.SB)) is None:
+        return False
+    try:
+        if not reconnect_sb_clients(executor, leader[0]).ok:
+            return False
+    except Inconclusive:
+        pass  # The instances show whether the command has arrived.
+    silent_hosts = northd_lock.find_silent_hosts(view)
+    names = ", ".join(sorted(map(view.name_at, silent_hosts)))
+    report_warning(
+        f"writes to sb had stopped (ovn-northd held its lock on an unresponsive node: {names}) -> "
+        f"ovnswap has freed the lock by making the sb clients of {leader[0]} reconnect"
+    )
+    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in silent_hosts]
+    return any(_is_active(executor, pod) for _ in poll_for(executor, _RECONNECT_TIMEOUT) for pod in pods)
+
+
 def _try_handover(executor: Executor, view: ClusterView, hosts: Collection[str], stopping: Collection[str]) -> Handover:
+    """Call :func:`_requeue_unsuitable`. Free the lock if an unresponsive instance has it, or was next in the queue."""
+    result = _requeue_unsuitable(executor, view, hosts, stopping)
+    if result is not Handover.PENDING or not is_lock_stuck(executor, view, northd_lock.find_silent_hosts(view)):
+        return result
+    if not free_lock(executor, view):
+        return Handover.IMPOSSIBLE  # Further attempts would only disconnect the clients again.
+    return _requeue_unsuitable(executor, view, hosts, stopping)
+
+
+def _requeue_unsuitable(
+    executor: Executor, view: ClusterView, hosts: Collection[str], stopping: Collection[str]
+) -> Handover:
     """Make one attempt to give the lock to a connected instance that lists ``hosts`` and is not on ``stopping``."""
     listing, others = northd_lock.partition_pods(view, hosts)
     states = {pod.name: _send(executor, pod, *northd_lock.QUERY) for pod in listing if pod.node not in stopping}

@@ -30,7 +30,7 @@ UNREPORTED = {
         release_lock require reset_time_origin where
     """,
     "they prepare a cluster before a run": "choose_leader readdress retry_write",
-    "no property depends on which ovn-northd is active": "control_northd",
+    "no property depends on which ovn-northd is active": "control_northd reconnect_sb_clients",
     "it is the transport of reported methods, and is not part of the executor interface": "send_command",
 }
 

@@ -65,6 +65,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
     "kick": (Database.NB, "n1", "abcd"),
     "move_leadership": (Database.NB, "n1"),
     "control_northd": ("n1", "pause", "resume"),
+    "reconnect_sb_clients": ("n1",),
     "compact_log": (Database.NB, "n1"),
     "set_election_timer": (Database.NB, "n1", 10_000),
     "save_election_timer": (Database.NB, 5000),
@@ -95,7 +96,9 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
 LAB_ONLY_METHODS = {"stop_machine", "convert_file", "use_converted"}
 
 
-@pytest.mark.parametrize("name", sorted({*MUTATING_METHODS, "control_northd"} - LAB_ONLY_METHODS))
+@pytest.mark.parametrize(
+    "name", sorted({*MUTATING_METHODS, "control_northd", "reconnect_sb_clients"} - LAB_ONLY_METHODS)
+)
 def test_every_mutating_method_fails_without_lock(server: ApiServer, config: Path, name: str) -> None:
     sent = []
 

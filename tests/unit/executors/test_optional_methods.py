@@ -22,7 +22,7 @@ from harness.runner.executor_wrapper import ExecutorWrapper
 
 PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, NorthdControl)
 OPTIONAL_METHODS = {name for protocol in PROTOCOLS for name in vars(protocol) if not name.startswith("_")}
-COMMON = {"file_damage", "check_conversion", "previous_log", "control_northd"}
+COMMON = {"file_damage", "check_conversion", "previous_log", "control_northd", "reconnect_sb_clients"}
 LOCAL = COMMON | {"rows_aside", "told", "readdress"}
 FIRST, SECOND, _ = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[:3]
 

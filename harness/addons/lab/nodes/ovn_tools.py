@@ -417,6 +417,9 @@ class OvnTools:
             return 0, ""
         if verb.startswith("vlog/") or verb in _NO_OP_COMMANDS:
             return 0, ""
+        if args == ["ovsdb-server/reconnect"] and database is Database.SB:
+            sent = self._cluster.reconnect_sb_clients(self._machine.name)
+            return sent.code, sent.text
         if verb == "exit" or _REAL_SERVER_ONLY.fullmatch(verb):
             raise Unknown(f"ovn-appctl {' '.join(args)}: not supported by the lab")
         if verb not in _CONTROL_COMMAND_ARGUMENT_COUNTS:

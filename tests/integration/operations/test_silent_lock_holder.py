@@ -1,0 +1,142 @@
+"""Tests that a guarded run frees ovn-northd's lock if its holder stops responding, and only then."""
+
+from __future__ import annotations
+
+from contextlib import closing, nullcontext, suppress
+
+import pytest
+
+from ci.pinned import V1_16_2
+from harness.cluster import Database, northd_lock
+from harness.cluster.faults import Fault, FaultKind
+from harness.cluster.spec import ClusterSpec
+from harness.errors import StepFailed
+from harness.executor import Reply
+from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures import guarded
+from harness.procedures.steps import PauseRollout
+from harness.procedures.steps.northd_handover import is_lock_stuck
+from harness.rehearsal import single_run
+from harness.rehearsal.control_run import idle_cluster_case
+from harness.rehearsal.idle_stall import measure_idle_stall
+from harness.rehearsal.verdict import Verdict
+from harness.runner import Runner
+from harness.runner._lock_guard import LockGuard
+from harness.scenario import leader
+from tests.support.northd_lock import give_lock_to_follower
+
+SPEC = ClusterSpec(spares=1, versions=V1_16_2)
+FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
+
+
+@pytest.fixture
+def lab():
+    with closing(SimulatedExecutor(SPEC)) as lab:
+        lab.sleep(20)
+        assert give_lock_to_follower(lab) == THIRD
+        yield lab
+
+
+@pytest.fixture
+def reconnects(lab, monkeypatch):
+    """Return the list of the nodes whose sb clients are disconnected."""
+    nodes, send = [], lab.reconnect_sb_clients
+    monkeypatch.setattr(lab, "reconnect_sb_clients", lambda node: nodes.append(node) or send(node))
+    return nodes
+
+
+def replace_with_fault(lab, fault):
+    """Replace a member, and inject ``fault`` after the first change. Return the run's notes and the stall of sb."""
+    notes, faults = [], [fault] if fault else []
+
+    def watch(progress):
+        if progress.kind == "note":
+            notes.append(progress.text)
+        if progress.kind == "done" and isinstance(progress.step, PauseRollout) and faults:
+            assert lab.inject(faults.pop())
+
+    lab.client().start()
+    with suppress(StepFailed):
+        Runner(lab, guarded.replace(lab.view(), SECOND, SPARE), watch=watch).run()
+    assert not faults
+    lab.sleep(130)
+    return notes, lab.client().stop().longest_stall(Database.SB)
+
+
+def is_stuck(lab):
+    view = lab.view()
+    return is_lock_stuck(lab, view, northd_lock.find_silent_hosts(view))
+
+
+@pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.PAUSE])
+def test_run_frees_lock_of_silent_holder(lab, reconnects, kind):
+    notes, stall = replace_with_fault(lab, Fault(kind, (THIRD,)))
+    assert stall <= 25
+    assert reconnects == [FIRST]
+    assert [note for note in notes if f"held its lock on an unresponsive node: {THIRD}" in note]
+
+
+def test_run_stalls_for_two_minutes_if_backend_cannot_disconnect_clients(lab, monkeypatch):
+    monkeypatch.setattr(lab, "reconnect_sb_clients", lambda _node: Reply(1, "not supported"))
+    notes, stall = replace_with_fault(lab, Fault(FaultKind.NODE_DOWN, (THIRD,)))
+    assert stall >= 119
+    assert not [note for note in notes if "lock" in note]
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        None,
+        Fault(FaultKind.NODE_DOWN, (SECOND,)),
+        Fault(FaultKind.CRASH, (THIRD,)),
+        Fault(FaultKind.KUBELET_STOP, (THIRD,)),
+        Fault(FaultKind.SB_CUT, (THIRD,)),
+    ],
+    ids=str,
+)
+def test_run_does_not_disconnect_clients_while_northd_works(lab, reconnects, fault):
+    _, stall = replace_with_fault(lab, fault)
+    assert stall <= 20
+    assert not reconnects
+
+
+def test_lock_is_not_stuck_if_ready_instance_may_be_busy(lab, monkeypatch):
+    lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
+    lab.sleep(12)
+    assert is_stuck(lab)
+    send = lab.control_northd
+    monkeypatch.setattr(
+        lab, "control_northd", lambda node, *args: Reply(142, "") if node == SECOND else send(node, *args)
+    )
+    assert not is_stuck(lab)
+
+
+def test_lock_is_not_stuck_if_every_instance_is_paused(lab):
+    for node in (FIRST, SECOND, THIRD):
+        lab.control_northd(node, "pause")
+    lab.inject(Fault(FaultKind.NODE_DOWN, (THIRD,)))
+    lab.sleep(12)
+    assert not is_stuck(lab)
+
+
+@pytest.mark.parametrize(("kind", "expected"), [(FaultKind.NODE_DOWN, [FIRST]), (FaultKind.KUBELET_STOP, [])])
+def test_stopping_run_frees_lock_of_holder_that_has_just_failed(lab, reconnects, kind, expected):
+    term = lab.view().leader(Database.SB)[1].term
+    lab.inject(Fault(kind, (THIRD,)))
+    lab.client().start()
+    with pytest.warns(RuntimeWarning, match="held its lock") if expected else nullcontext():
+        LockGuard(lab).check_before_stop()
+    lab.sleep(30)
+    assert lab.client().stop().longest_stall(Database.SB) <= 13
+    assert reconnects == expected
+    assert (leader(lab, Database.SB), lab.view().leader(Database.SB)[1].term) == (FIRST, term)
+
+
+def test_rehearsal_reports_stall_of_idle_cluster_as_ending_by_itself():
+    # The lock starts on the first node, and stays there when the leaders move.
+    case = idle_cluster_case(SPEC, "node-loss", FIRST, move_leader=True)
+    stall = measure_idle_stall(case)
+    assert 119 <= stall.seconds <= 123
+    assert not stall.needs_repair
+    summary = single_run.run(stall.case)
+    assert summary.verdict is Verdict.DONE
