@@ -246,7 +246,9 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
 
 def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterator[str]:
     serving = find_serving_pods(view)
-    nodes = find_listed_nodes(view, (step.newcomer, "" if step.last else step.leaver))
+    listed = find_listed_nodes(view, (step.newcomer, "" if step.last else step.leaver))
+    # NODE_IPS can list a new node that gets its pod only after this rollout.
+    nodes = [node for node in listed if view.central_pod(node) is not None or _is_member(view, node)]
     if step.newcomer:  # The old node still votes, although NODE_IPS no longer lists it.
         voters = health.live_hosts(view, Database.NB) - {step.newcomer, step.leaver}
         nodes += [pod.node for pod in serving if pod.node is not None and pod.address in voters]

@@ -48,9 +48,10 @@ class Change:
     length: int
     versions: Versions = Versions((1, 36), "v1.16.2", "3.5.4")  # noqa: RUF009 - Versions is immutable.
     is_old_dead: bool = False
+    fewest_restarts: bool = False
 
     def __str__(self) -> str:
-        return f"{self.verb}-{self.members}" + ("-dead" if self.is_old_dead else "")
+        return f"{self.verb}-{self.members}" + ("-dead" if self.is_old_dead else "") + "-fewest" * self.fewest_restarts
 
     @property
     def accepts_stall(self) -> bool:
@@ -70,7 +71,9 @@ class Trial:
         if change.is_old_dead:
             self.kill(old)
         nodes = {"remove": (old,), "add": (spare,), "replace": (old, spare)}[change.verb]
-        self.request = PlanRequest("guarded", change.verb, *nodes, accept_stall=change.accepts_stall)
+        self.request = PlanRequest(
+            "guarded", change.verb, *nodes, accept_stall=change.accepts_stall, fewest_restarts=change.fewest_restarts
+        )
         self.view: ClusterView = self.lab.view()
         self.plan: Plan = build_plan(self.request, self.view, self.lab.files)
         assert not self.plan.refusals, self.plan.refusals

@@ -60,7 +60,7 @@ def test_removal_finishes_during_foreign_rollout_if_preflight_checks_are_skipped
 def test_step_stops_safely_if_old_pod_is_not_kept_for_last_in_second_rollout() -> None:
     with closing(start_rollout(30)) as lab:
         lab.wait(lambda: is_between_pods(lab.view()), 60, "one new pod, and all Ready")
-        plan = replace(guarded.remove(lab.view(), LAST), checks=())
+        plan = replace(guarded.remove(lab.view(), LAST, guarded.PlanOptions(fewest_restarts=True)), checks=())
         _, second = (index for index, step in enumerate(plan.steps) if isinstance(step, KeepPodForLast))
         plan = replace(plan, steps=(*plan.steps[:second], *plan.steps[second + 1 :]))
         with pytest.raises(StepFailed, match=f"{LAST}.*kubectl delete pod"):

@@ -37,6 +37,7 @@ from tests.support.views import LABEL, Cluster, central_pod, healthy, names_of
 A, B, C, D, E, F = names_of(6)
 NB, SB = Database.NB, Database.SB
 STALL = PlanOptions(accept_stall=True)
+FEWEST = PlanOptions(fewest_restarts=True)
 
 
 def planner(verb: str, *names: str, options: PlanOptions = PlanOptions()) -> Planner:  # noqa: B008
@@ -54,7 +55,7 @@ def step_indexes(plan: Plan, *step_types: type[Step]) -> list[int]:
 
 
 def node_ips(plan: Plan) -> tuple[str, ...]:
-    return next(step.addresses for step in plan.steps if isinstance(step, SetEnv))
+    return [step.addresses for step in plan.steps if isinstance(step, SetEnv) and step.variable == "NODE_IPS"][-1]
 
 
 # -- bad input ---------------------------------------------------------------------------------------------------
@@ -186,7 +187,7 @@ def test_plan_description_does_not_call_already_kicked_member_dead() -> None:
     ):
         assert mentions(removed.order, C)
         assert removed.order != still_member.order
-    assert guarded.replace(cluster.view(), C, D).order.endswith(guarded.add(healthy(3, 1).view(), D).order)
+    assert guarded.replace(cluster.view(), C, D).order.endswith(guarded.add(healthy(2, 1).view(), C).order)
 
 
 def test_note_uses_singular_for_one_remaining_member() -> None:
@@ -196,21 +197,21 @@ def test_note_uses_singular_for_one_remaining_member() -> None:
 
 
 def test_live_member_is_replaced_by_adding_first() -> None:
-    plan = guarded.replace(healthy(3, 1).view(), C, D)
+    plan = guarded.replace(healthy(3, 1).view(), C, D, FEWEST)
     first = plan.steps[step_indexes(plan, RollNextPod)[0]]
     assert isinstance(first, RollNextPod)
     assert first.newcomer == "172.18.0.6"
     assert step_indexes(plan, RollNextPod)[0] < min(step_indexes(plan, Remove))
 
 
-def test_members_restart_while_voter_count_is_odd() -> None:
+def test_fewest_restarts_happen_while_voter_count_is_odd() -> None:
     """A cluster with an even number of voters tolerates no more failures than one with one voter fewer."""
     for members, kicked_first in ((2, False), (3, True), (4, False), (5, True)):
         cluster = healthy(members, 1)
-        plan = guarded.replace(cluster.view(), B, names_of(members + 1)[-1])
+        plan = guarded.replace(cluster.view(), B, names_of(members + 1)[-1], FEWEST)
         assert (max(step_indexes(plan, Remove)) < step_indexes(plan, RollNextPod)[1]) == kicked_first
     for members in (3, 4, 5):
-        plan = guarded.remove(healthy(members).view(), B)
+        plan = guarded.remove(healthy(members).view(), B, FEWEST)
         assert (max(step_indexes(plan, Remove)) < step_indexes(plan, RollNextPod)[0]) == (members == 4)
     careful = guarded.remove(healthy(4).kube_ovn("v1.16.1").view(), B)
     assert max(step_indexes(careful, RollNextPod)) < min(step_indexes(careful, Remove)), (
@@ -400,6 +401,10 @@ GOLDEN = {
     **{
         name: (SAFE_CASES[name], SAFE_CASES[name].view()) for name in ("remove-5", "replace-3-leader", "replace-3-dead")
     },
+    "replace-3-fewest-restarts": (
+        Case(3, 1, planner("replace", C, D, options=FEWEST), "replace a member of three with the fewest restarts"),
+        healthy(3, 1).view(),
+    ),
     "remove-3-1.22": (
         Case(3, 0, planner("remove", C), "remove a member of three using pod deletion cost"),
         healthy(3).kubernetes(1, 22).view(),
@@ -484,7 +489,7 @@ def test_new_plan_finishes_if_old_node_dies_mid_run(name: str, old_node: str) ->
 
 
 def test_pod_of_dead_member_is_replaced_first_if_scale_down_would_delete_healthy_pod() -> None:
-    lab = run_rolls(Lab(5), planner("remove", C), 3).kill(C)
+    lab = run_rolls(Lab(5), planner("remove", C, options=FEWEST), 3).kill(C)
     plan = guarded.remove(lab.view(), C)
     assert step_indexes(plan, RollNextPod)[0] < step_indexes(plan, ScaleIn)[0]
     run(lab, planner("remove", C))
@@ -543,7 +548,7 @@ def test_replacement_of_two_non_members_is_error_rather_than_finished() -> None:
 
 def test_replacement_scales_down_if_rollout_replaced_pod_of_old_node_too_early() -> None:
     """The rollout replaced the old node's pod second, and the new pod cannot be scheduled."""
-    lab = run_rolls(Lab(3, 1, minor=22), planner("replace", C, D), 1)
+    lab = run_rolls(Lab(3, 1, minor=22), planner("replace", C, D, options=FEWEST), 1)
     lab.label_node(C, LABEL[0], None)
     lab.annotate_pod(lab.pod_on(C).name, DELETION_COST, "-2000")
     lab.resume("ovn-central")
@@ -574,7 +579,7 @@ def test_member_failure_stops_run_and_leaves_rollout_paused() -> None:
     lab = Lab(5, minor=22)
     lab.arm(FaultPlan((TimedFault(40.0, Fault(FaultKind.NODE_DOWN, (E,))),)))
     with pytest.raises(StepFailed):
-        Runner(lab, guarded.remove(lab.view(), C)).run()
+        Runner(lab, guarded.remove(lab.view(), C, FEWEST)).run()
     assert lab.stalled == []
     assert not any(m[0] == "kick" for m in lab.mutations)
     central = lab.central()

@@ -19,7 +19,7 @@ ROW = re.compile(r"(?m)^ +(\d+)  (\S.*?)(?:  +(\S.*))?$")
 SHOWN_FIELDS = {
     steps.AwaitClients: "{workload}",
     steps.AwaitNotReady: "{node}",
-    steps.AwaitPodOn: "{node}",
+    steps.AwaitVoter: "{node}",
     steps.Backup: "{database.value}",
     steps.ClearFiles: "{node}",
     steps.ConfirmAddresses: "{addresses}",

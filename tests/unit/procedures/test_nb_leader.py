@@ -35,6 +35,8 @@ from harness.tape import Tape
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
+FEWEST = guarded.PlanOptions(fewest_restarts=True)
+"""The order in which some pods do not list the new node."""
 NAME, POD_IP = "OVN_VERSION_COMPATIBILITY", {"name": "POD_IP", "valueFrom": {}}
 
 
@@ -58,7 +60,7 @@ def test_ovn_version_compatibility_is_unknown_unless_container_spec_shows_it(
 
 def until_first_roll(lab: LabExecutor) -> Plan:
     """Return the steps of a replacement of the leader, up to the one that starts the new node's pod."""
-    plan = guarded.replace(lab.view(), LEADER, SPARE)
+    plan = guarded.replace(lab.view(), LEADER, SPARE, FEWEST)
     last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
     return replace(plan, steps=plan.steps[: last + 1])
 
@@ -122,7 +124,7 @@ def test_runner_limits_transfers_of_sb_that_have_no_effect() -> None:
 
 def test_runner_moves_nb_leader_if_node_ips_of_crashed_pod_omits_it() -> None:
     with Lab("sim").closing(SPEC) as lab:
-        plan = guarded.add(lab.view(), SPARE)
+        plan = guarded.add(lab.view(), SPARE, FEWEST)
         last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
         Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
         lab.move_leadership(Database.NB, LEADER)
@@ -142,7 +144,7 @@ def test_runner_moves_nb_leader_if_node_ips_of_crashed_pod_omits_it() -> None:
 
 def test_sb_stalls_until_runner_moves_nb_leader_that_active_northd_does_not_list() -> None:
     with Lab("sim").closing(replace(SPEC, version_compatibility="")) as lab:
-        plan = guarded.add(lab.view(), SPARE)
+        plan = guarded.add(lab.view(), SPARE, FEWEST)
         last = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
         Runner(lab, replace(plan, steps=plan.steps[: last + 1])).run()
 
@@ -205,7 +207,9 @@ def test_recovery_finishes_if_ovn_version_compatibility_is_set(
 
 
 def replacement_with(fault: str) -> Case:
-    return Case(PlanRequest("guarded", "replace", LEADER, SPARE), SPEC, (PlannedFault.parse(fault),))
+    return Case(
+        PlanRequest("guarded", "replace", LEADER, SPARE, fewest_restarts=True), SPEC, (PlannedFault.parse(fault),)
+    )
 
 
 def test_runner_does_not_move_leader_while_kick_is_uncommitted() -> None:

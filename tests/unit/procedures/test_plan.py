@@ -226,4 +226,4 @@ def test_restart_has_no_undo_command() -> None:
     view = healthy(3, spares=1).view()
     plan = guarded.replace(view, C, D)
     undo = zip(plan.steps, rollback_commands(plan.steps, view), strict=True)
-    assert ["kubectl" in text for step, text in undo if "roll pod" in step.title] == [False] * 3
+    assert ["kubectl" in text for step, text in undo if "roll pod" in step.title] == [False] * 6

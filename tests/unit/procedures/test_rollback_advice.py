@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from contextlib import closing
+from dataclasses import replace
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
@@ -27,7 +28,8 @@ DISK_LOSS_CASE = hit(
     Case(REMOVE, ClusterSpec(members=3, versions=V1_13_OVS_3_1), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
 )
 TWO_OPERATORS_CASE = hit(
-    Case(REMOVE, ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0), "to be deleted last:before:other-operator"
+    Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0),
+    "to be deleted last:before:other-operator",
 )
 
 

@@ -137,7 +137,8 @@ def test_run_record_survives_rewriting_of_lease(files: Path, name: str) -> None:
     text = read_json(files / "runs" / name / "lease.json")["metadata"]["annotations"][run_record.ANNOTATION]
     (record,) = run_record.load(text)
     assert (record.unknown_fields, record.mend) == ({}, name == "reconcile")
-    assert json.loads(run_record.dump([record])) == json.loads(text)
+    (stored,) = json.loads(text)
+    assert json.loads(run_record.dump([record])) == [stored | {"fewest_restarts": True}]
 
 
 @pytest.mark.parametrize("name", [*INTERRUPTED_RUNS, "finished"])

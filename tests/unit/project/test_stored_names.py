@@ -105,6 +105,7 @@ RUN_RECORD = {
     "spare": "new",
     "procedure": "team:replace",
     "accept_stall": True,
+    "fewest_restarts": True,
     "at_once": 4,
     "command": "ovnswap apply",
     "digest": "0123",

@@ -12,6 +12,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures import guarded
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps import AwaitVoter
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.runner.runner import Runner
@@ -43,7 +44,7 @@ def elect_after_join(begin, seed, *, is_transfer):
     with create_lab(*begin, seed=seed) as lab:
         view = lab.view()
         plan = guarded.add(view, NODES[3])
-        joined = next(index for index, step in enumerate(plan.steps) if getattr(step, "newcomer", ""))
+        joined = next(index for index, step in enumerate(plan.steps) if isinstance(step, AwaitVoter))
         Runner(lab, replace(plan, steps=plan.steps[: joined + 1])).run()
         leader = lab.view().leader(Database.NB)[0]
         if is_transfer:

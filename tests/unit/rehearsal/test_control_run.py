@@ -169,14 +169,14 @@ def test_control_runs_are_cached_per_fault_and_size() -> None:
 def test_external_automation_is_blamed_only_after_members_have_changed(fault: str) -> None:
     controls = Controls(FakeControlRunner(""))
     assert controls.attribution_reason(summary(f"20:before:{fault}", FaultContext(3))) == ""
-    for injection_point in ("30:before", "31:after"):
-        run = summary(f"{injection_point}:{fault}", FaultContext(3, is_after_last_step=injection_point == "31:after"))
+    for injection_point in ("35:before", "36:after"):
+        run = summary(f"{injection_point}:{fault}", FaultContext(3, is_after_last_step=injection_point == "36:after"))
         assert mentions(controls.attribution_reason(run), fault)
 
 
 @pytest.mark.parametrize("fault", ["auto-kick", "helm", "foreign-pause"])
 def test_late_interference_is_not_exempt_unless_control_run_has_every_problem(fault: str) -> None:
-    run = summary(f"30:before:{fault}", FaultContext(3))
+    run = summary(f"35:before:{fault}", FaultContext(3))
     assert not Controls(FakeControlRunner("", Verdict.DONE, ())).attribution_reason(run)
     worse = replace(run, reasons=(*run.reasons, "nb has no leader"))
     assert not Controls(FakeControlRunner("")).attribution_reason(worse)
@@ -185,14 +185,14 @@ def test_late_interference_is_not_exempt_unless_control_run_has_every_problem(fa
 
 @pytest.mark.parametrize("fault", ["operator-dies", "second-operator"])
 def test_fault_that_needs_running_procedure_is_not_its_own_control_run(fault: str) -> None:
-    run = summary(f"31:after:{fault}", FaultContext(3, is_after_last_step=True))
+    run = summary(f"36:after:{fault}", FaultContext(3, is_after_last_step=True))
     assert not Controls(FakeControlRunner("")).attribution_reason(run)
 
 
 def test_control_run_injects_fault_after_last_step_of_mutated_plan() -> None:
     mutant = replace(REPLACE, mutation=f"drop {make_step_keys(_build_replacement())[1]}")
     runner = FakeControlRunner("")
-    Controls(runner).attribution_reason(summary("29:before:helm", FaultContext(3), case=mutant))
+    Controls(runner).attribution_reason(summary("34:before:helm", FaultContext(3), case=mutant))
     assert runner.requested[0].hits[0].step == len(_build_replacement().steps) - 1
 
 
@@ -224,7 +224,7 @@ def test_concurrent_kick_is_attributed_to_automation_only_if_it_came_second() ->
 
 def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
     runner = FakeControlRunner(LEADER)
-    run = summary(f"30:before:stale-disk@{SPARE}", FaultContext(3, LEADER))
+    run = summary(f"35:before:stale-disk@{SPARE}", FaultContext(3, LEADER))
     assert mentions(Controls(runner).attribution_reason(run), "stale-disk", "wipe")
     assert {requested.hits[0].trouble for requested in runner.requested} == {"wipe"}
     assert "wipe" not in Controls(FakeControlRunner(LEADER)).attribution_reason(
@@ -350,7 +350,7 @@ def _without_quorum(case: Case) -> RunSummary:
     return replace(FakeControlRunner(MEMBER)(case), ends_without_quorum=True)
 
 
-@pytest.mark.parametrize("hit", [f"9:during:wipe@{SECOND}", "30:after:helm"])
+@pytest.mark.parametrize("hit", [f"9:during:wipe@{SECOND}", "35:after:helm"])
 def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(hit: str) -> None:
     run = summary(hit, FaultContext(3, MEMBER, is_after_last_step=True))
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
@@ -369,7 +369,7 @@ def test_summary_reports_whether_run_ended_without_quorum(members: int, ends_wit
 
 
 def test_late_fault_does_not_exempt_procedure_that_fails_without_it() -> None:
-    run = summary("30:after:foreign-pause", FaultContext(3, is_after_last_step=True))
+    run = summary("35:after:foreign-pause", FaultContext(3, is_after_last_step=True))
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
     assert not Controls(lambda case: replace(run, case=case)).attribution_reason(run)
 

@@ -357,7 +357,7 @@ def test_kick_phase_comes_before_prepare_phase_for_dead_node() -> None:
     titles = [phase.title for phase, _ in groupby(assign_phases(plan.steps))]
     assert titles == ["check", "kick", "prepare", "roll", "clean up"]
     titles = [phase.title for phase, _ in groupby(assign_phases(plan_and_view("guarded replace")[0].steps))]
-    assert titles == ["check", "prepare", "roll", "kick", "roll", "clean up"], "the new node's pod should start first"
+    assert titles == ["check", "prepare", "roll", "join", "kick", "roll", "clean up"]
 
 
 def test_status_limits_number_of_non_member_nodes() -> None:

@@ -385,6 +385,8 @@ def check_node_ips_order(context: LintContext) -> LintProblems:
     before = lookup.read_node_ips(context.view)
     for _, line, step in context.node_ips_changes():
         kept = [address for address in step.addresses if address in before]
+        if kept[-1:] == [context.old_address]:  # The old node may move to the end, because it is about to leave.
+            kept.pop()
         if kept != [address for address in before if address in kept]:
             yield line, f"NODE_IPS is reordered from {','.join(before)} to {','.join(step.addresses)}"
 

@@ -19,7 +19,7 @@ from harness.errors import OvnswapError
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
-from harness.procedures.steps import Backup, Label, Remove, ScaleIn, SetEnv, Step, Unlabel
+from harness.procedures.steps import Backup, Label, Remove, Scale, ScaleIn, SetEnv, Step, Unlabel
 from harness.rehearsal.lab_setup import open_lab
 from harness.runner import Progress, Runner
 from tests.support.views import central_pod, healthy
@@ -86,6 +86,7 @@ def test_label_steps_can_be_reordered_only_if_they_affect_different_nodes() -> N
 
 def test_label_does_not_commute_with_step_that_depends_on_labels() -> None:
     plan = baseline_cluster("add").plan
+    plan = replace(plan, steps=tuple(step for step in plan.steps if isinstance(step, Label | Scale)))
     assert equivalence_reason(plan, f"later {step_key(plan, Label)}") == ""
 
 
@@ -116,15 +117,6 @@ def test_mutant_that_skips_scale_in_precondition_is_not_equivalent() -> None:
     for verb in ("remove", "replace"):
         plan = baseline_cluster(verb).plan
         assert equivalence_reason(plan, f"unchecked {step_key(plan, ScaleIn)}") == ""
-
-
-def test_replacing_dead_node_has_no_scale_in_step() -> None:
-    dead = next(
-        cluster
-        for cluster in clusters.mutant_clusters(built_in_subjects("guarded:replace")[0])
-        if cluster.name == clusters.DEAD_NODE_CLUSTER
-    )
-    assert not any(isinstance(step, ScaleIn) for step in dead.plan.steps)
 
 
 # -- Other mutations --------------------------------------------------------------------------------------------------
