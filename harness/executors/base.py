@@ -130,7 +130,7 @@ class ObjectPatcher:
         patch: Object = {"spec": {"paused": True}}
         known = self._baselines.get(("Deployment", name))
         if known is not None and known["spec"].get(saved_fields.MIN_READY_SECONDS) == HOLD_SECONDS:
-            patch = rollout_hold.build_pause_patch(saved_fields.read(known["metadata"]))
+            patch = rollout_hold.build_pause_patch(saved_fields.read_trusted(known))
         deadline, was_resumed = self._deadline(), name in self.resumed_rollouts
         request = f"deployment/{name}", deadline, "Deployment", self._namespace, name
         item = None
@@ -510,7 +510,7 @@ class ClusterExecutor(Backend, ABC):
 
         def build_patch(item: Object) -> Object | None:
             current = item["spec"].get(field) or 0
-            patch = saved_fields.build_patch(field, value, current, saved_fields.read(item["metadata"]))
+            patch = saved_fields.build_patch(field, value, current, saved_fields.read_trusted(item))
             return None if current == value and "metadata" not in patch else patch
 
         self._patcher.patch_workload("Deployment", workload, build_patch)
@@ -574,7 +574,7 @@ def _build_hold_patch(item: Object) -> Object | None:
     if not item["spec"].get("paused"):
         return None
     field = saved_fields.PROGRESS_DEADLINE
-    deadline = saved_fields.read(item["metadata"]).get(field) or item["spec"].get(field)
+    deadline = saved_fields.read_trusted(item).get(field) or item["spec"].get(field)
     return rollout_hold.build_hold_patch(deadline or rollout_hold.DEFAULT_PROGRESS_DEADLINE)
 
 

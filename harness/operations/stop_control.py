@@ -18,6 +18,7 @@ from harness.cluster.client_history import Client
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Interrupted, StepFailed
+from harness.operations._step_selection import select_last_step
 from harness.procedures.diagnosis import blocking_findings
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
@@ -86,8 +87,8 @@ class RunControl:
     ) -> None:
         """Validate the conditions.
 
-        Raise :class:`BadInput` if ``conditions.until`` matches no step, or if ``conditions.ask`` is set without
-        ``confirm_step``.
+        Raise :class:`BadInput` unless ``conditions.until`` matches exactly one step, or if ``conditions.ask`` is set
+        without ``confirm_step``.
         """
         if conditions.ask and confirm_step is None:
             raise BadInput("cannot ask before each step", why="no confirm_step callback is set", todo="set one")
@@ -95,12 +96,7 @@ class RunControl:
         self.plan = plan
         self.conditions = conditions
         self._notify = say
-        until = conditions.until
-        last = int(until) if until.isdecimal() else _find_step_number(plan, until)
-        if until and (last is None or not 1 <= last <= len(plan.steps)):
-            seen = f"--until {conditions.until}: the plan has no such step"
-            raise BadInput(seen, todo=f"use a number from 1 to {len(plan.steps)}, or part of a step's title")
-        self._until = last or len(plan.steps)
+        self._until = select_last_step(plan, conditions.until)
         self._safe_points: tuple[bool, ...] = ()
         self._has_quorum_after: tuple[bool, ...] = ()
         """Whether both databases are forecast to have quorum at the start and after each step."""
@@ -367,15 +363,3 @@ def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[No
 
     control.stops_gracefully = True
     return handle_signals(handle, tuple(STOP_SIGNALS))
-
-
-def _find_step_number(plan: Plan, text: str) -> int | None:
-    """Return the number of the last step whose title matches ``text``, ignoring case, or None if there is none.
-
-    A whole title takes precedence over part of a title.
-    """
-    text = text.casefold()
-    titles = {number: step.title.casefold() for number, step in enumerate(plan.steps, 1)}
-    whole = [number for number, title in titles.items() if text == title]
-    partial = [number for number, title in titles.items() if text in title]
-    return max(whole or partial, default=None)

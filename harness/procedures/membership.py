@@ -180,17 +180,21 @@ def _is_node_ready(view: ClusterView, host: str) -> bool:
 def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options: PlanOptions) -> None:
     """Raise :class:`BadInput` if the replacement would only remove ``old``, and that would reduce fault tolerance.
 
-    This is the case if ``new`` is already a member. During an incomplete change, the two nodes may be those of an
-    interrupted run of the same replacement, which must be able to continue.
+    This is the case if ``new`` is already a member. An interrupted replacement can have both nodes as members too.
+    It is recognized by a client that lists only one of them, and must be able to continue or roll back.
     """
     both = {old.address, new.address}
     current = _find_current_members(view, options)
     if not both.issubset(lookup.read_node_ips(view)) or not both.issubset(current):
         return
-    are_members = all(both.issubset(health.member_hosts(view, database)) for database in DATABASES)
-    are_labeled = both.issubset(node.address for node in view.labelled())
-    if not (are_members and are_labeled) or _has_incomplete_change(view):
-        return
+    if _has_incomplete_change(view):
+        client_lists = (split_list(client.env.get("OVN_DB_IPS", "")) for client in lookup.find_clients(view))
+        if not lookup.is_member(view, new) or not all(map(both.issubset, client_lists)):
+            return
+    else:
+        are_members = all(both.issubset(health.member_hosts(view, database)) for database in DATABASES)
+        if not (are_members and both.issubset(node.address for node in view.labelled())):
+            return
     remaining = len(current) - 1
     remaining_tolerance = margin(remaining, remaining)
     if remaining_tolerance == margin(len(current), len(current)):

@@ -33,6 +33,7 @@ from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout
 from harness.procedures.steps.warnings import receive_warnings
+from harness.runner._lock_guard import LockGuard
 from harness.runner._rebuild_guard import RebuildGuard
 from harness.runner._split_leaders import describe_withheld_transfer
 from harness.runner._suspension_guard import SuspensionGuard
@@ -205,6 +206,7 @@ class Runner:
         self._warnings: set[tuple[int, str]] = set()
         self._checks_ports = protected and plan.verb in MEMBERSHIP_VERBS
         self._port_guard = ClientPortGuard(self._executor, plan)
+        self._lock_guard = LockGuard(executor)
 
     @property
     def _has_changed_cluster(self) -> bool:
@@ -217,6 +219,8 @@ class Runner:
 
     def _on_poll(self, view: ClusterView) -> None:
         self._report_restarts(view)
+        if self._is_guarded_change and self._has_changed_cluster:
+            self._lock_guard.check(view)
         if self._can_stop_for_revert:
             self._revert_guard.check(view)
 
@@ -274,6 +278,8 @@ class Runner:
                 error.todo = f"fix the cause; {self._resume_advice()}"
             self._write_journal("stopped", error=type(error).__name__, seen=error.seen, why=error.why, todo=error.todo)
             self._restore_rollout_pause()
+            if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed | Inconclusive):
+                self._lock_guard.check_before_stop()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
                 self._move_leaders_for_clients()
                 self._warn_if_leaders_are_split()

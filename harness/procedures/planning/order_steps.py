@@ -151,7 +151,7 @@ class StepBuilder:
 
     def build(self) -> list[Step]:
         state = self._change.initial_state
-        self._steps += self._await_started_joins(state)
+        self._steps += self._await_starting_servers(state)
         for command, next_state, _ in self._chosen.order.steps:
             needed: list[Step] = []
             if command.verb not in KICKS:  # Nothing may run between the kicks from nb and sb.
@@ -173,14 +173,13 @@ class StepBuilder:
     def _to_hosts(self, nodes: NodeSet) -> tuple[str, ...]:
         return tuple(host for node, host in enumerate(self._hosts) if contains(nodes, node))
 
-    def _await_started_joins(self, state: ModelState) -> Iterator[Step]:
-        """Yield a wait for each new node that an interrupted run has given a pod, and that joins without a rollout."""
-        if not (self._change.lists_first and state.held):
+    def _await_starting_servers(self, state: ModelState) -> Iterator[Step]:
+        """Yield a wait for each node that becomes a voter without any command, as after an interrupted scale-up."""
+        if not (self._change.lists_first and self._chosen.lists_every_voter):
             return
-        joined = kubernetes.settle(self._change, state).state
-        if self._change.is_every_voter_listed(joined):
-            for host in self._to_hosts(without(members_of_both(joined), members_of_either(state))):
-                yield steps.AwaitVoter(self._view.name_at(host), host)
+        settled = kubernetes.settle(self._change, state._replace(held=True)).state
+        for host in self._to_hosts(without(self._change.find_ready(settled), self._change.find_ready(state))):
+            yield steps.AwaitVoter(self._view.name_at(host), host)
 
     def _release_kicked_nodes(self, state: ModelState) -> Iterator[Step]:
         """Yield steps that unlabel each kicked node that still has a pod, and wait for the pod to be NotReady.

@@ -11,7 +11,7 @@ import pytest
 from harness import ClusterSpec, create_cluster
 from harness.cluster import CENTRAL, DATABASES, Versions, health, nb_leader, run_record
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
-from harness.errors import ExitCode
+from harness.errors import BadInput, ExitCode
 from harness.operations.history import rollback_request
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import AwaitVoter, Remove, RollNextPod, Scale, SetEnv
@@ -99,6 +99,11 @@ def test_node_ips_never_exceeds_members_if_leader_may_delete_its_database(releas
     )
     assert default.steps == fewest.steps
     assert default.steps != plan_for("4", *arguments).steps
+
+
+def test_paused_rollout_does_not_let_one_member_replace_another():
+    with pytest.raises(BadInput, match="already a member"):
+        plan_for("3, paused", "replace", "c", "b")
 
 
 def test_old_node_is_last_in_extended_list_so_that_it_cannot_bootstrap():
