@@ -24,6 +24,8 @@ pytestmark = pytest.mark.slow
 A, B, C, D = names_of(4)
 SPEC = ClusterSpec(members=3, spares=1, versions=Versions((1, 34), "v1.15.24", "3.5.4"))
 REPLACE = ("apply", "replace", C, "--with", D, "--yes", "--no-write-probe")
+FEWEST_RESTARTS = ("--fewest-restarts",)
+"""The order in which the held pod is a fourth member, so that an upgrade also scales down."""
 CONTINUATIONS = [
     ("resume", "--yes", "--no-write-probe"),
     ("abort", "--yes", "--no-write-probe"),
@@ -47,7 +49,7 @@ def read_records(lab):
     return lab.kube.store.get(*LEASE)["metadata"]["annotations"]["ovnswap/runs"]
 
 
-def kill_in_hold(operators, hold=1):
+def kill_in_hold(operators, hold=1, options=()):
     """Kill a replacement right after its patch for the given hold, and let the new pod become Ready."""
     lab, holds = operators.lab, []
 
@@ -66,7 +68,7 @@ def kill_in_hold(operators, hold=1):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(KubernetesExecutor, "pause", pause)  # A killed process runs no cleanup code.
         patch.setattr(KubernetesExecutor, "resume", resume)
-        operators.killed_at(0, *REPLACE)
+        operators.killed_at(0, *REPLACE, *options)
     lab.sleep(120)
     assert lab.view().workload(CENTRAL).is_held
 
@@ -92,8 +94,9 @@ def find_first_command(operators):
 
 
 @pytest.mark.parametrize("has_record", [True, False])
-def test_status_prints_pause_that_keeps_quorum_during_upgrade(operators, has_record):
-    kill_in_hold(operators)
+@pytest.mark.parametrize(("hold", "options"), [(1, ()), (2, ()), (1, FEWEST_RESTARTS)], ids=["first", "second", "only"])
+def test_status_prints_pause_that_keeps_quorum_during_upgrade(operators, hold, options, has_record):
+    kill_in_hold(operators, hold, options)
     if not has_record:
         operators.lab.kube.store.delete(*LEASE)
     assert run_command(operators.lab, find_first_command(operators)).code == 0
@@ -103,14 +106,14 @@ def test_status_prints_pause_that_keeps_quorum_during_upgrade(operators, has_rec
 
 
 def test_upgrade_without_pause_loses_quorum(operators):
-    kill_in_hold(operators)
+    kill_in_hold(operators, options=FEWEST_RESTARTS)
     assert apply_chart(operators.lab).quorum_losses
 
 
 def test_schedule_can_place_pod_of_upgrade_on_unlisted_node(tmp_path, monkeypatch):
     def is_outage_lasting(seed):
         with closing(Lab(SPEC, Tape(seed=seed))) as lab:
-            kill_in_hold(Operators(lab, tmp_path, monkeypatch))
+            kill_in_hold(Operators(lab, tmp_path, monkeypatch), options=FEWEST_RESTARTS)
             stall, pod = apply_chart(lab).stall(), lab.view().central_pod(D)
             return stall > 120 and pod is not None and pod.address not in pod.env["NODE_IPS"].split(",")
 
@@ -136,8 +139,9 @@ def test_finding_advises_pause_only_while_rollout_is_held(operators):
     assert list_commands() == ()
 
 
-def test_resume_finishes_after_printed_pause(operators):
-    kill_in_hold(operators)
+@pytest.mark.parametrize("hold", [1, 2])
+def test_resume_finishes_after_printed_pause(operators, hold):
+    kill_in_hold(operators, hold)
     run_command(operators.lab, find_first_command(operators))
     result = operators.type(*CONTINUATIONS[0])
     assert result.exit_code == ExitCode.OK, result.output
