@@ -43,6 +43,18 @@ class _TransferNbLeader(Step):
 
 
 @dataclass(frozen=True)
+class _PlainTransfer(Step):
+    """Transfer the leadership of one database, as its leader does by itself before it writes a snapshot."""
+
+    database: Database
+    heading = "transfer the leadership of {0.database}"
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        if (leader := view.leader(self.database)) is not None:
+            transfer_for_setup(executor, self.database, leader[0])
+
+
+@dataclass(frozen=True)
 class _PlainKick(Step):
     """Kick a follower other than ``new_node`` from nb, without any check."""
 
@@ -113,6 +125,13 @@ def create_case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> 
     transferring the leadership of nb.
     """
     return _create_case_after(_TransferNbLeader(), spec, fault, node)
+
+
+def move_fault_into_transfer(idle: Case, database: Database) -> Case:
+    """Return the control run ``idle`` with its fault just after the leader of ``database`` has stepped down."""
+    plan = replace(READ_ONLY_PLAN, steps=(_PlainTransfer(database), *READ_ONLY_PLAN.steps))
+    fault = replace(idle.hits[0], step=1, position=Position.DURING)
+    return replace(idle, wanted=replace(idle.wanted, given=plan), hits=(fault,))
 
 
 def create_case_with_rows(spec: ClusterSpec, fault: str) -> Case:

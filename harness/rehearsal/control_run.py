@@ -6,7 +6,8 @@ pass nor a failure of the procedure, and is reported separately. Attribution req
 one of these conditions:
 
 * The faulty node was a leader or another member. In an idle cluster, the same fault on a node with the same role
-  violates every invariant that the run violated.
+  violates every invariant that the run violated. If the fault hit during a leadership transfer, it may do so in the
+  idle cluster too. No procedure can avoid transfers, and a leader also makes one before it writes a snapshot.
 * The faulty node was a follower in one of two states that a departing member causes. In an idle cluster, the same fault
   does the same damage if that node is the leader, which any election can make it. The two states are:
 
@@ -38,6 +39,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 
+from harness.cluster import Database
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
@@ -55,6 +57,7 @@ from harness.rehearsal._control_cases import (
     create_case_with_split_leaders,
     list_steps,
     move_fault_after_last_step,
+    move_fault_into_transfer,
 )
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
@@ -103,8 +106,8 @@ class Controls:
     def __init__(self, run: Callable[[Case], RunSummary] = single_run.run) -> None:
         self._run = run
         self.run_count = 0
-        self._cache: dict[tuple[ClusterSpec, str], tuple[list[ControlRun], list[Case]]] = {}
-        """For each (cluster spec, fault name), the control runs that failed or lost quorum, and the pending ones."""
+        self._cache: dict[tuple[ClusterSpec, str, Database | None], tuple[list[ControlRun], list[Case]]] = {}
+        """The control runs that failed or lost quorum, and the pending ones, by the arguments that create them."""
         self._procedure_runs: dict[Case, RunSummary] = {}
         """The runs without the fault, and the control runs that first bring the cluster into a certain state."""
 
@@ -169,8 +172,11 @@ class Controls:
         description = planned.trouble
         if equivalent != planned.trouble:
             description += f" (equivalent to {equivalent} here)"
-        if self._fails_without_procedure(summary, context, _idle_spec(case, context), equivalent):
-            return f"{description} causes the same failure in an idle {size}-member cluster"
+        idle, reason = _idle_spec(case, context), f"causes the same failure in an idle {size}-member cluster"
+        if self._fails_without_procedure(summary, replace(context, in_transfer=()), idle, equivalent):
+            return f"{description} {reason}"
+        if context.in_transfer and self._fails_without_procedure(summary, context, idle, equivalent):
+            return f"{description} during a leadership transfer {reason}"
         for as_leader, state in _list_leader_comparisons(case, context):
             spec = _idle_spec(case, as_leader)
             if self._fails_without_procedure(summary, as_leader, spec, equivalent):
@@ -201,7 +207,7 @@ class Controls:
             return True
         return not any(
             control.ends_without_quorum and has_same_role(summary, context, control_context)
-            for control_context, control in self._failed_control_runs(_idle_spec(summary.case, context), fault)
+            for control_context, control in self._failed_control_runs(_idle_spec(summary.case, context), fault, context)
         )
 
     def _explain_operator_fault(self, summary: RunSummary) -> str:
@@ -221,7 +227,7 @@ class Controls:
         self, summary: RunSummary, context: FaultContext, spec: ClusterSpec, fault: str
     ) -> bool:
         """Return whether ``fault`` causes the failure in ``summary`` on an idle cluster built from ``spec`` too."""
-        controls = self._failed_control_runs(spec, fault)
+        controls = self._failed_control_runs(spec, fault, context)
         return any(
             has_same_role(summary, context, control_context) and is_same_failure(summary, control)
             for control_context, control in controls
@@ -241,16 +247,15 @@ class Controls:
             self._procedure_runs[case] = self._run(case)
         return self._procedure_runs[case]
 
-    def _failed_control_runs(self, spec: ClusterSpec, fault: str) -> Iterator[ControlRun]:
-        combinations = product(
-            CONTROL_RUN_VARIANTS if spec.members > 1 else CONTROL_RUN_VARIANTS[::2], spec.node_names()
-        )
-        cases = [
-            idle_cluster_case(spec, fault, node, seed=seed, move_leader=moved) for (seed, moved), node in combinations
-        ]
-        if spec.version_compatibility and spec.members > 1:
-            cases += [create_case_with_split_leaders(spec, fault, node) for node in spec.node_names()]
-        failed, pending = self._cache.setdefault((spec, fault), ([], cases))
+    def _failed_control_runs(self, spec: ClusterSpec, fault: str, context: FaultContext) -> Iterator[ControlRun]:
+        """Yield the control runs that fail or lose quorum, including those with the transfers in ``context``."""
+        for transferred in (None, *context.in_transfer):
+            yield from self._run_until_failure(spec, fault, transferred)
+
+    def _run_until_failure(self, spec: ClusterSpec, fault: str, transferred: Database | None) -> Iterator[ControlRun]:
+        """Yield the failures among :func:`_list_idle_cases`. A case runs only if the caller needs another failure."""
+        cases = _list_idle_cases(spec, fault, transferred)
+        failed, pending = self._cache.setdefault((spec, fault, transferred), ([], cases))
         yield from [*failed]
         while pending:
             summary = self._run(pending[0])  # Keep the case queued until it finishes, so an interrupted run is retried.
@@ -260,6 +265,20 @@ class Controls:
             if (summary.has_failed or summary.ends_without_quorum) and summary.moments:
                 failed.append((summary.moments[0], summary))
                 yield failed[-1]
+
+
+def _list_idle_cases(spec: ClusterSpec, fault: str, transferred: Database | None) -> list[Case]:
+    """Return the control runs with ``fault`` on each node, during a leadership transfer of ``transferred`` if given."""
+    variants = CONTROL_RUN_VARIANTS if spec.members > 1 else CONTROL_RUN_VARIANTS[::2]
+    cases = [
+        idle_cluster_case(spec, fault, node, seed=seed, move_leader=moved)
+        for (seed, moved), node in product(variants, spec.node_names())
+    ]
+    if transferred is not None:
+        return [move_fault_into_transfer(case, transferred) for case in cases]
+    if spec.version_compatibility and spec.members > 1:
+        cases += [create_case_with_split_leaders(spec, fault, node) for node in spec.node_names()]
+    return cases
 
 
 def _list_leader_comparisons(case: Case, context: FaultContext) -> Iterator[tuple[FaultContext, str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.nb_leader import node_ips_of
 from harness.invariants.outages import OutageLog
@@ -26,6 +26,7 @@ class FaultContext:
         misses_departing_leader: Whether the departing member is a leader that the node's pod no longer lists.
         seconds_awaiting_kick: The time for which the departing member has been down without being kicked. It is 0 while
             Kubernetes is stopping its pod. It is None if the member is running or kicked, or another one is down too.
+        in_transfer: The databases whose leadership transfer has started, but has not elected a leader yet.
     """
 
     running_members: int
@@ -35,6 +36,7 @@ class FaultContext:
     tolerance: int | None = None
     misses_departing_leader: bool = False
     seconds_awaiting_kick: float | None = None
+    in_transfer: tuple[Database, ...] = ()
 
 
 def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = False) -> FaultContext:
@@ -53,7 +55,19 @@ def fault_context(view: ClusterView, node: str, *, is_after_last_step: bool = Fa
     # A container that restarts reads its pod's NODE_IPS, which differs from the Deployment's during a rollout.
     pod = view.central_pod(node) if node else None
     first = first_in_node_ips(view) == node or (pod is not None and node_ips_of(pod)[:1] == (pod.address,))
-    return FaultContext(running, role if node else "", bool(node) and first, is_after_last_step)
+    in_transfer = tuple(database for database in DATABASES if _is_in_transfer(view, database))
+    return FaultContext(
+        running, role if node else "", bool(node) and first, is_after_last_step, in_transfer=in_transfer
+    )
+
+
+def _is_in_transfer(view: ClusterView, database: Database) -> bool:
+    """Return whether ``database`` has no leader, and a member still follows a server that runs but has stepped down."""
+    if view.leaders(database):
+        return False
+    members = [status for _, status in view.statuses(database) if status.is_member]
+    running = {status.nickname for status in members}
+    return any(status.leader in running for status in members)
 
 
 def add_departure(
