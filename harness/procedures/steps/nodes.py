@@ -9,6 +9,7 @@ from typing import ClassVar
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gitops, health
 from harness.cluster.addresses import join_list, split_list
 from harness.cluster.file_problem import FileState
+from harness.cluster.nb_leader import node_ips_of
 from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
 from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
 from harness.errors import BadInput, StepFailed
@@ -41,6 +42,24 @@ def _check_pod_is_gone(step: ClearFiles, view: ClusterView) -> Problem | None:
     return Problem(f"pod {pod.name} is still on {step.node}", why="its servers would re-create the files")
 
 
+def _check_node_cannot_bootstrap(step: ClearFiles, view: ClusterView) -> Problem | None:
+    """Check that no rollout is about to start a pod on the node that has the node's address first in NODE_IPS.
+
+    This happens if an installer restores the old label and list. The old files keep that pod from starting a cluster.
+    """
+    central = view.workload(CENTRAL)
+    if central is None or not central.is_resumed or view.node_ips[:1] != (step.address,):
+        return None
+    is_rolling = any(node_ips_of(pod) != view.node_ips for pod in view.pods_of(CENTRAL) if pod.active)
+    if not is_rolling or view.node(step.node) not in view.labelled() or not is_node_ready(view, step.node):
+        return None
+    return Problem(
+        f"{step.node} has the {CENTRAL} label and is first in NODE_IPS, and the rollout is running",
+        why="without its files, a new pod on that node can bootstrap a second cluster",
+        todo="stop the tool that sets NODE_IPS and the label, then run ovnswap status",
+    )
+
+
 @dataclass(frozen=True)
 class ClearFiles(Step):
     """Rename the database files and the saved Raft headers on a node that is not a member of either database.
@@ -69,7 +88,7 @@ class ClearFiles(Step):
     reads = ("raft of {0.address}",)
     writes = ("files {0.node}",)
     changed = "FILES-OTHER"
-    guards = (member_files_kept.in_both_databases, Guard(_check_pod_is_gone))
+    guards = (member_files_kept.in_both_databases, Guard(_check_pod_is_gone), Guard(_check_node_cannot_bootstrap))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         if view.knows(Fact.DIRECTORY):

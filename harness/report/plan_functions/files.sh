@@ -10,13 +10,27 @@ quoted_directory() (
     sed "\\|[^A-Za-z0-9_./-]|{ s/'/'\\\\''/g; s/.*/'&'/; }"
 )
 
-# can_start_on NODE IP: print a pod on NODE that would re-create the files.
+# can_start_on NODE IP: print a pod on NODE that would re-create the files. Also
+# report a rollout that would start a pod there with IP first in NODE_IPS,
+# because that pod can bootstrap a second cluster if it has no files.
 can_start_on() (
   live=$(live_nodes) || query_failed "$live"
   case $live in *" $1 "*) ;; *) exit 0 ;; esac
   rows=$(pods) || query_failed "$rows"
   echo "$rows" | awk -F'|' -v node="$1" -v ip="$2" \
     '$2 == node && index("," $8 ",", "," ip ",") { print $1 " is still there" }'
+  new=$(ips) || query_failed 'error: failed to read NODE_IPS'
+  case $new, in "$2",*) ;; *) exit 0 ;; esac
+  outdated=$(echo "$rows" | awk -F'|' -v new="$new" '$7 == "" && $8 != new')
+  paused=$(central '{.spec.paused}') ||
+    query_failed 'error: failed to read ovn-central'
+  [ -n "$outdated" ] && [ "$paused" != true ] || exit 0
+  names='jsonpath={.items[*].metadata.name}'
+  nodes=$(kubectl get node -l "$label" -o "$names" </dev/null) ||
+    query_failed 'error: failed to list the nodes'
+  case " $nodes " in
+    *" $1 "*) echo "$1 has the label and is first in NODE_IPS" ;;
+  esac
 )
 
 # clear_files NODE IP: ask the operator to rename the database files on NODE.
