@@ -168,6 +168,21 @@ def is_foreign(view: ClusterView, copy: DatabaseCopy) -> bool:
     return known.isdisjoint(host for _, host in copy.members)
 
 
+def find_stopped_cluster(view: ClusterView, database: Database, files: NodeFiles | None) -> str:
+    """Return the ID of the second Raft cluster that a node's pod would serve after its next restart, or "".
+
+    ``files`` are the files of that node. The result is "" if ``database`` has no leader to compare with.
+    """
+    if files is None or view.leader(database) is None or view.cluster_id(database) is None:
+        return ""
+    pod = view.central_pod(files.node)
+    if pod is None or not pod.active:
+        return ""
+    # A file without members belongs to a server that has not joined any cluster.
+    cluster_ids = (copy.cluster_id for copy in files.copies if copy.name == database.file and copy.members)
+    return next((other for other in cluster_ids if other != view.cluster_id(database)), "")
+
+
 def is_serving(view: ClusterView) -> bool:
     """Check whether nb and sb are healthy and their members are exactly the addresses in NODE_IPS."""
     is_complete = all({*health.member_hosts(view, database)} == {*view.node_ips} for database in DATABASES)

@@ -6,7 +6,8 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, health
+from harness.cluster.database_copy import find_stopped_cluster
 from harness.invariants.fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
 from harness.invariants.fault_history import FaultHistory
 from harness.invariants.ghost_state import RaftHistory
@@ -175,9 +176,17 @@ class RunContext:
         """Attribute rollouts and exits to another actor for :data:`FAULT_GRACE_SECONDS` seconds after ``at``."""
         self.excused_until = max(self.excused_until, at + FAULT_GRACE_SECONDS)
 
-    def record_initial_state(self, view: ClusterView) -> None:
-        """Record the extra clusters and leaders that exist before the procedure starts."""
+    def record_initial_state(self, view: ClusterView, repaired_files: NodeFiles | None = None) -> None:
+        """Record the extra clusters and leaders that exist before the procedure starts.
+
+        ``repaired_files`` are the files of the node that a repair rebuilds. They show a second cluster whose container
+        is down.
+        """
         self.strangers, self.divided = foreign_cluster_ids(view), split_cluster_ids(view)
+        for database in DATABASES:
+            if stopped := find_stopped_cluster(view, database, repaired_files):
+                self.strangers |= {stopped}
+                self.divided |= {stopped, view.cluster_id(database) or ""}
         self.rivals = frozenset(
             status.server_id for database in DATABASES for _, status in health.rival_leaders(view, database)
         )

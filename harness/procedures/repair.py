@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Report, health, placement
 from harness.cluster.addresses import split_list
-from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
+from harness.cluster.database_copy import FileInspector, all_copies, find_stopped_cluster, inspect_nodes
 from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.health import majority
 from harness.cluster.kube_ovn_releases import always_compacts
@@ -291,12 +291,13 @@ def _build_steps(
 ) -> Iterator[Step]:
     name, host = node.name, node.address
     members = _find_databases_with_old_servers(view, node, damage.databases)
-    foreign = [database for database in damage.needs_rejoin if _is_in_other_cluster(view, database, node)]
+    foreign = [database for database in damage.needs_rejoin if _is_in_other_cluster(view, database, node, files)]
     damaged = _find_damaged_storage(view, node)
     monitor, replicas = view.workload(MONITOR), _original_monitor_replicas(view)
     if stops_monitor := bool(damaged) and may_have_monitor(view) and replicas > 0:
         yield ScaleMonitor(0)
-    if unresponsive := _find_unresponsive_members(damage, members, responding=(*foreign, *damaged)):
+    # A second cluster never recovers, and it accepts writes each time that its container restarts during the wait.
+    if not foreign and (unresponsive := _find_unresponsive_members(damage, members, responding=damaged)):
         yield AwaitReturn(name, host, _to_names(unresponsive))
     # If the node runs a server of a second cluster, stop it first. Clients write to it, and from Kube-OVN v1.14.21,
     # two leaders that detect each other terminate their pods. Stopping it means removing the node's label, so the
@@ -334,7 +335,7 @@ def _find_damaged_storage(view: ClusterView, node: Node) -> list[Database]:
 
 
 def _find_unresponsive_members(
-    damage: MemberDamage, members: list[Database], responding: tuple[Database, ...]
+    damage: MemberDamage, members: list[Database], responding: list[Database]
 ) -> tuple[Database, ...]:
     """Return the databases whose server is still a member and may only be down temporarily."""
     return tuple(database for database in damage.needs_rejoin if database in members and database not in responding)
@@ -416,15 +417,17 @@ def build_node_ips_steps(view: ClusterView, hosts: tuple[str, ...]) -> list[Step
     return [SetEnv("Deployment", CENTRAL, "NODE_IPS", hosts), *resumed]
 
 
-def _is_in_other_cluster(view: ClusterView, database: Database, node: Node) -> bool:
+def _is_in_other_cluster(view: ClusterView, database: Database, node: Node, files: Files) -> bool:
     """Return whether the server on ``node`` belongs to a different cluster or is a second leader.
 
     In both cases, clients may have written to it.
     """
     if node.name in dict(health.rival_leaders(view, database)):
         return True
-    status = dict(view.statuses(database)).get(node.name)
-    return status is not None and health.is_foreign(view, database, status) and not health.is_joining(status)
+    if (status := dict(view.statuses(database)).get(node.name)) is not None:
+        return health.is_foreign(view, database, status) and not health.is_joining(status)
+    # The leader checker ends the container of a second leader, so that server is down most of the time.
+    return bool(find_stopped_cluster(view, database, files.get(node.name)))
 
 
 def _to_names(databases: tuple[Database, ...]) -> tuple[str, ...]:
@@ -455,16 +458,15 @@ def _find_unread_databases(view: ClusterView, node: Node, damage: MemberDamage, 
 def _build_notes(view: ClusterView, node: Node, damage: MemberDamage, files: Files) -> tuple[str, ...]:
     copies = {copy.database: copy for copy in all_copies(view, files) if copy.node == node.name and not copy.is_kept}
     notes = []
-    if foreign := [
-        copy for db, copy in copies.items() if db in damage.needs_rejoin and _is_in_other_cluster(view, db, node)
-    ]:
+    in_other_cluster = [db for db in damage.needs_rejoin if _is_in_other_cluster(view, db, node, files)]
+    if foreign := [copy for db, copy in copies.items() if db in in_other_cluster]:
         names = " and ".join(str(copy.database) for copy in foreign)
         notes.append(
             f"the {names} data on this node belongs to a different cluster. Writes to that cluster will remain only "
             "in its backup and the old files (apply reports the row count). Afterwards, restart kube-ovn-controller "
             "to resynchronize from Kubernetes"
         )
-    if any(_is_in_other_cluster(view, db, node) for db in damage.needs_rejoin) and not _has_dedicated_label(view):
+    if in_other_cluster and not _has_dedicated_label(view):
         # Compaction writes a new file to the database path, even after the old file was renamed.
         compacts = any(map(always_compacts, find_central_releases(view)))
         compaction = "This release compacts regularly, so" if compacts else ""

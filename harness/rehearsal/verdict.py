@@ -133,7 +133,8 @@ class Oracle:
             waived=case.wanted.accepts_outage,
             forgiven=frozenset(_addresses(view, (*case.spec.down, *faulty_nodes(case.spec)))),
         )
-        self.context.record_initial_state(view)
+        is_repair = case.wanted.verb == PlanVerb.REPAIR and view.node(case.wanted.node) is not None
+        self.context.record_initial_state(view, lab.files(case.wanted.node) if is_repair else None)
         self.context.set_aside = find_optional_method(lab, FileContents.rows_aside)
         self.context.last_copies = last_copies(lab, view)
         self.context.copies = find_optional_method(lab, FileContents.copies)

@@ -31,7 +31,7 @@ from harness.invariants.procedure import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import SetEnv, Step, StopCentral
+from harness.procedures.steps import Backup, SetEnv, Step, StopCentral
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.explain.trace import RunTrace
 from harness.runner.journal import Journal
@@ -363,6 +363,13 @@ def create_context(plan: Plan) -> RunContext:
     return RunContext(old_address, new_address, gated=is_guarded(plan.procedure), waived=waived, discarded=discarded)
 
 
+def _find_second_cluster_node(plan: Plan | None) -> str:
+    """Return the node whose second cluster the repair ``plan`` backs up and abandons, or ""."""
+    if plan is None or plan.verb != PlanVerb.REPAIR:
+        return ""
+    return next((step.source for step in plan.steps if isinstance(step, Backup) and step.source), "")
+
+
 class MonitoredExecutor(ObservedExecutor):
     """An executor that checks the invariants itself, by passing every change and every polled view to a monitor.
 
@@ -382,6 +389,7 @@ class MonitoredExecutor(ObservedExecutor):
         context = RunContext() if plan is None else create_context(plan)  # Without a plan, only the state is checked.
         self.monitor = Monitor((*CATALOGUE, *own), context)
         super().__init__(executor, Observer(executor, self.monitor))
+        self._second_cluster_node = _find_second_cluster_node(plan)
         self._on_margins = tell
         self._recorder = recorder
         if recorder is not None:
@@ -405,7 +413,8 @@ class MonitoredExecutor(ObservedExecutor):
         """Record the initial state of the cluster."""
         world = self.monitor.context
         self.before = view
-        world.record_initial_state(view)
+        files = self.inner.files(self._second_cluster_node) if self._second_cluster_node else None
+        world.record_initial_state(view, files)
         world.set_aside = find_optional_method(self.inner, FileContents.rows_aside)
         world.last_copies = last_copies(self.inner, view)
         world.copies = find_optional_method(self.inner, FileContents.copies)
