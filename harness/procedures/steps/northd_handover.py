@@ -18,9 +18,6 @@ _HANDOVER_TIMEOUT = 45.0
 An instance that has backed off tries one address every 8 s, so it needs up to 40 s with five members.
 """
 
-_RECONNECT_TIMEOUT = 10.0
-"""The time for the instances to reconnect to a leader that has disconnected them. They normally need one second."""
-
 
 class Handover(Enum):
     """The result of one attempt to hand over the lock."""
@@ -89,8 +86,24 @@ def free_lock(executor: Executor, view: ClusterView) -> bool:
         f"writes to sb had stopped (ovn-northd held its lock on an unresponsive node: {names}) -> "
         f"ovnswap has freed the lock by making the sb clients of {leader[0]} reconnect"
     )
-    pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in silent_hosts]
-    return any(_is_active(executor, pod) for _ in poll_for(executor, _RECONNECT_TIMEOUT) for pod in pods)
+    listing, _ = northd_lock.partition_pods(view, [host_of(leader[1].address)])
+    return _await_new_holder(executor, [pod for pod in listing if pod.ready and pod.address not in silent_hosts])
+
+
+def _await_new_holder(executor: Executor, pods: Collection[Pod]) -> bool:
+    """Wait until the instance of one of ``pods`` holds the lock, and return whether that has happened.
+
+    If the holder cannot reach nb, also wait for the other instances, because a handover needs their connections.
+    """
+    holders: list[str] = []
+    for _ in poll_for(executor, _HANDOVER_TIMEOUT):
+        replies = [_send(executor, pod, *northd_lock.QUERY).text for pod in pods]
+        holders = [text for text in replies if northd_lock.ACTIVE_STATUS in text]
+        is_working = any(northd_lock.NOT_CONNECTED not in text for text in holders)
+        is_searching_for_sb = any(text.rstrip().endswith(northd_lock.NOT_CONNECTED) for text in replies)
+        if is_working or (holders and not is_searching_for_sb):
+            break
+    return bool(holders)
 
 
 def _try_handover(executor: Executor, view: ClusterView, hosts: Collection[str], stopping: Collection[str]) -> Handover:

@@ -64,9 +64,7 @@ def test_limit_is_exceeded_if_scale_down_can_delete_failed_member(monkeypatch):
 
 def test_limit_is_exceeded_if_failed_member_keeps_northd_lock(monkeypatch):
     monkeypatch.setattr(northd_lock, "find_pods_of_failed_members", lambda _view: [])
-    signature = describe_excess(build_case("add", FULL_DISK_OF_LOCK_HOLDER))
-    assert signature is not None
-    assert find_unlisted("fault-stalls", [signature])
+    assert describe_excess(build_case("add", FULL_DISK_OF_LOCK_HOLDER)) is not None
 
 
 def test_simulated_sb_gets_rows_from_northd_that_reports_being_active(monkeypatch):

@@ -15,7 +15,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.migrations.schedules import FIXED_TIES
 from harness.procedures import guarded
+from harness.procedures.membership import PlanOptions
 from harness.procedures.steps import Remove, RollNextPod
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.northd_handover import (
@@ -26,12 +28,14 @@ from harness.procedures.steps.northd_handover import (
     hand_over_northd_lock,
 )
 from harness.runner import Pace, Runner
-from harness.tape import Tape
+from harness.tape import Edit, Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 *OUTDATED, NEW = SPEC.node_names()
+FEWEST_RESTARTS = PlanOptions(fewest_restarts=True)
+"""The order in which the new member joins before the other pods list it."""
 
 
 def measure_stall(versions, members, role, pause=0.0, seed=None):
@@ -46,7 +50,7 @@ def measure_stall(versions, members, role, pause=0.0, seed=None):
 def lab():
     """Yield a cluster whose new member has joined, but is not in the NODE_IPS of any other pod."""
     with closing(SimulatedExecutor(SPEC)) as lab:
-        plan = guarded.add(lab.view(), NEW)
+        plan = guarded.add(lab.view(), NEW, FEWEST_RESTARTS)
         join = next(index for index, step in enumerate(plan.steps) if isinstance(step, RollNextPod))
         Runner(lab, replace(plan, steps=plan.steps[: join + 1])).run()
         lab.sleep(10)
@@ -194,11 +198,11 @@ def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, 
     if not can_control_northd:
         monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
     spec = replace(SPEC, versions=replace(V1_16_2, kube_ovn="v1.16.3", ovs="3.1"))
-    with closing(Lab(spec, Tape(seed=seed), since=0.0)) as lab:
+    with closing(Lab(spec, Tape(seed=seed, edits=[Edit(FIXED_TIES, 1, 1)]), since=0.0)) as lab:
         lab.sleep(60)
         view = lab.view()
         lab.client().start()
-        assert ROUTES[route](lab, guarded.replace(view, OUTDATED[-1], NEW), view, tmp_path) == ""
+        assert ROUTES[route](lab, guarded.replace(view, OUTDATED[-1], NEW, FEWEST_RESTARTS), view, tmp_path) == ""
         stall = lab.client().stop().longest_stall(Database.SB)
     assert stall <= 5 if can_control_northd else stall > 10, stall
 
@@ -214,6 +218,7 @@ def test_leaders_avoid_pods_that_old_kubernetes_may_delete_instead(is_tied):
     assert (leader in leaders) != is_tied
 
 
+@pytest.mark.filterwarnings("ignore:writes to sb had stopped")
 @pytest.mark.parametrize("can_hand_over", [True, False])
 @pytest.mark.parametrize("is_member_down", [True, False])
 def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, can_hand_over, is_member_down):
@@ -224,6 +229,7 @@ def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, 
     lab.sleep(2)
     if is_member_down:
         scenario.power_off(lab, OUTDATED[-1])
+        lab.sleep(11)  # The lock passes to this lost standby first, and is freed only if the node counts as silent.
     assert scenario.leader(lab, Database.NB) == NEW
     assert can_postpone_nb_transfer(lab, lab.view()) == (can_hand_over and is_member_down)
 

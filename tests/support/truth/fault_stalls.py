@@ -71,15 +71,22 @@ def list_cases(change: str, fault: str) -> list[Case]:
 
 
 def build_case(change: str, at: str) -> Case:
-    """Return ``change`` with the fault ``at``, which has the format of the option ``--at``."""
-    return replace(CHANGES[change], hits=(PlannedFault.parse(at),))
+    """Return ``change`` with the fault ``at``, which has the format of the option ``--at``.
+
+    The step number refers to the order with the fewest restarts, in which some pods lack the new node.
+    """
+    return _add_fault(CHANGES[change], at)
+
+
+def _add_fault(change: Case, at: str) -> Case:
+    return replace(change, wanted=replace(change.wanted, fewest_restarts=True), hits=(PlannedFault.parse(at),))
 
 
 def load_case(state: Mapping[str, Any]) -> Case:
     """Return the case that the ``state`` of a known failure describes."""
     versions = parse_versions(state["versions"])
     change = _build_change(state["verb"], state["node"], state["members"], versions)
-    return replace(change, hits=(PlannedFault.parse(state["at"]),))
+    return _add_fault(change, state["at"])
 
 
 @cache

@@ -12,6 +12,7 @@ from harness.executors.sim._northd_connections import Backoff, NorthdConnections
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
+from harness.procedures.membership import PlanOptions
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
@@ -42,12 +43,13 @@ def test_leadership_transfer_between_listed_members_does_not_stall_sb() -> None:
         assert lab.client().stop().longest_stall(Database.SB) <= 2
 
 
-def record_writes(verb, seed):
+def record_writes(verb, seed, *, fewest_restarts=False):
     """Remove or replace the leader of sb, and return the client's history."""
     with Lab("sim").closing(SPEC, Tape(seed=seed)) as lab:
         view = lab.view()
         old = leader(lab, Database.SB)
-        plan = guarded.remove(view, old) if verb == "remove" else guarded.replace(view, old, SPARE)
+        options = PlanOptions(fewest_restarts=fewest_restarts)
+        plan = guarded.remove(view, old, options) if verb == "remove" else guarded.replace(view, old, SPARE, options)
         lab.client().start()
         Runner(lab, plan).run()
         return lab.client().stop()
@@ -71,10 +73,10 @@ def test_early_transfer_prevents_stall_in_sb(verb, seed, can_move_lock, monkeypa
     """In these schedules, OVSDB chooses a leader for which the only usable ovn-northd has backed off."""
     if not can_move_lock:
         monkeypatch.setattr(SimulatedExecutor, "control_northd", lambda *_: Reply(1, "cannot connect"))
-    history = record_writes(verb, seed)
+    history = record_writes(verb, seed, fewest_restarts=True)
     assert max(map(history.longest_stall, Database)) <= 3
     monkeypatch.setattr(nb_leader, "_leader_that_causes_backoff", lambda *_: None)
-    assert record_writes(verb, seed).longest_stall(Database.SB) > 6
+    assert record_writes(verb, seed, fewest_restarts=True).longest_stall(Database.SB) > 6
 
 
 @pytest.mark.slow
