@@ -20,9 +20,8 @@ OVS 3.1 before 3.1.5 always chooses the same successor, so leadership can altern
 member to restart. The runner then moves it once that member has stopped. If the member's new pod starts first, it can
 exit once.
 
-Another order of steps cannot replace the transfers. To list every live member in every new pod, a removal would have
-to kick first, which loses quorum with three members. ``bench/nb_leader.py`` compares both designs, and
-``bench/nb_to_sb.py`` measures the time from nb to sb on real servers.
+The default order avoids most of these transfers, because it lets every pod list every voter wherever it can.
+``bench/nb_leader.py`` and ``bench/nb_to_sb.py`` measure the remaining cases.
 
 Transfers that can restart the leader
 -------------------------------------
@@ -41,8 +40,9 @@ A transfer is made without that protection only if the cluster cannot recover ot
 cannot start because it lacks the leader of nb, a repaired member cannot find the leaders, or a stopping run leaves the
 clients without a leader. A replacement in a cluster of two members can also need such a transfer.
 
-If a member fails and the old and the new node then lead one database each, sb receives no changes. The runner still
-keeps the protection, because nb accepts writes and the failed member may return. It warns when it stops.
+If a member fails and the old and the new node then lead one database each, sb receives no changes. If that lasts for
+30 s, or the run stops, nb moves without the protection too. A quorum loss then ends once the former leader has
+restarted (see :func:`harness.cluster.transfer_risk.can_end_stall`).
 
 Lock transfers
 --------------
@@ -120,7 +120,7 @@ def blocked_hosts(view: ClusterView) -> tuple[str, ...]:
     return tuple(pod.address for pod in blocked_pods(view) if pod.address)
 
 
-def _is_server_about_to_stop(view: ClusterView) -> bool:
+def is_server_about_to_stop(view: ClusterView) -> bool:
     """Return whether a live server may be about to stop, because the rollout is running or its pod is terminating."""
     central = view.workload(CENTRAL)
     return central is None or central.is_resumed or _is_live_pod_terminating(view)
@@ -160,7 +160,7 @@ def _northd_address_lists(view: ClusterView, stopping: Collection[str]) -> list[
     Return nothing while a live server may be about to stop. OVSDB could choose that server as the next leader, and nb
     would then have to wait for an election timeout.
     """
-    if (sb_leader := view.leader(Database.SB)) is None or _is_server_about_to_stop(view):
+    if (sb_leader := view.leader(Database.SB)) is None or is_server_about_to_stop(view):
         return []
     host = host_of(sb_leader[1].address)
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.address not in stopping)
@@ -221,7 +221,7 @@ def _leader_that_causes_backoff(view: ClusterView, database: Database) -> str | 
     Return None if no live member is in the lists of the Deployment and all running pods, or while a server is
     joining or leaving.
     """
-    if (pair := view.leader(database)) is None or _is_server_about_to_stop(view):
+    if (pair := view.leader(database)) is None or is_server_about_to_stop(view):
         return None
     status = pair[1]
     if (leader := host_of(status.address)) in view.node_ips:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader
+from harness.cluster.addresses import host_of
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.running_releases import find_central_releases
 
@@ -49,6 +50,31 @@ def is_transfer_safe(view: ClusterView, hosts: Collection[str]) -> bool:
         reliable &= health.live_hosts(view, database)
     remaining = reliable.difference(hosts)
     return all(len(remaining) >= health.majority(len(health.members(view, database))) for database in DATABASES)
+
+
+def is_sb_stalled_by_lists(view: ClusterView) -> bool:
+    """Return whether sb receives no changes, because no Ready pod has both leaders in its NODE_IPS."""
+    leaders = {host_of(pair[1].address) for pair in map(view.leader, DATABASES) if pair is not None}
+    lists = [nb_leader.node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.ready]
+    if len(leaders) < len(DATABASES) or not lists or not all(lists):
+        return False
+    return not any(leaders.issubset(addresses) for addresses in lists)
+
+
+def can_end_stall(view: ClusterView) -> bool:
+    """Return whether sb is stalled, and the leader of nb should transfer leadership even if that can cost quorum.
+
+    The stall lasts until a leader moves, whereas the quorum loss ends when the former leader's container has restarted.
+    nb moves instead of sb, because the checker exits only if the pod lists the successor. The container then finds the
+    leader of nb that it needs to start, unless an election chooses an unlisted one and costs it another attempt.
+    """
+    if not is_sb_stalled_by_lists(view) or nb_leader.is_server_about_to_stop(view):
+        return False
+    # The container does not return if its pod is being deleted, or if one of its servers has failed or was kicked.
+    host = nb_leader.leader_host(view)
+    has_ready_pod = any(pod.address == host and pod.active and pod.ready for pod in view.pods_of(CENTRAL))
+    is_voter = all(host in health.member_hosts(view, db) and host in health.live_hosts(view, db) for db in DATABASES)
+    return has_ready_pod and is_voter
 
 
 def _find_unusable_leaders(view: ClusterView, pod: Pod | None) -> frozenset[str]:

@@ -61,6 +61,8 @@ class OutageLog:
         self.last_view: ClusterView | None = None
         self.has_pod_stops = False
         """Whether the backend reports the pods that Kubernetes deletes. If it does not, they must be predicted."""
+        self.needless_transfers: dict[str, float] = {}
+        """The time of each host's last needless leadership transfer while another member was known to be down."""
         self._started_at: dict[Server, float] = {}
         self._requests: dict[Server, list[StopRequest]] = {}
 

@@ -11,7 +11,7 @@ from harness.procedures.notes.timing import NoteTiming, select_notes
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
-from harness.procedures.steps import CONTROLLER, SetEnv
+from harness.procedures.steps import CONTROLLER, RollNextPod, SetEnv
 from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.rehearsal.durations import estimate_durations, format_minutes
 from harness.report.exports.cluster_identity import ClusterIdentity
@@ -34,6 +34,11 @@ from harness.report.wording import format_lowest_tolerance, format_margin, subje
 from harness.report.wrapping import HELM_COMMAND
 from harness.runner.runner import can_roll_back, procedure_option
 from harness.util.quoting import clean
+
+_STALL_ADVICE = (
+    "If a member fails while both the old and the new node are members, sb can stop receiving changes. "
+    "In that case, `ovnswap status` prints the leadership transfer that ends the stall."
+)
 
 
 def render_runbook(
@@ -95,6 +100,8 @@ def _safety_section(plan: Plan) -> list[str]:
         "Stop if a command prints `STOP:`, or if a wait exceeds the step's time limit."
     )
     out = ["### Safety rules", "", usage, ""]
+    if plan.old is not None and any(isinstance(step, RollNextPod) and step.newcomer for step in plan.steps):
+        out += [_STALL_ADVICE, ""]
     if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
         out += ["This runbook does not enforce the following rules, but `ovnswap apply` does:", ""]
         out += [*(f"- {escape_prose(line)}" for line in unenforced), ""]

@@ -112,6 +112,8 @@ _CHECK_FIRST_STEP = (
     "fi",
 )
 """The lines that reject an argument with which the script would skip every step."""
+_SPLIT_LEADER_CALLS = re.compile(r"^.* (?:keep_together|end_stall|end_lasting_stall)\n", re.MULTILINE)
+"""The lines that a script needs only if no pod lists both the old and the new node."""
 _PIN_CALL = 'pin_cluster "$2"'
 _COMMAND_INDENT, _UNDO_INDENT = 4, 7
 """The columns of the commands in the header and in an ``undo`` comment."""
@@ -156,7 +158,7 @@ def render_script(
     stop_handler = _select_stop_handler(plan)
     members_check = "" if _is_verbatim(plan.steps) else CHECK_FUNCTION
     used = (*commands, _PIN_CALL, stop_handler, members_check)
-    helpers = required_functions(used, can_split_leaders=bool(isolated_addresses(plan.steps)))
+    helpers = required_functions(used, can_split_leaders=_can_split_leaders(plan, rows))
     # The other variables may be looked up in the cluster, so they are set after it has been verified.
     namespace, *variables = variable_assignments(plan.steps, view)
     body = [helpers, namespace, *_identity_assignments(plan, view), *record]
@@ -343,7 +345,8 @@ def required_functions(used: Iterable[str], *, can_split_leaders: bool = True) -
     """
     definitions = _load_functions()
     if not can_split_leaders:
-        definitions = {**definitions, "trouble": definitions["trouble"].replace("  keep_together\n", "")}
+        callers = {name: _SPLIT_LEADER_CALLS.sub("", definitions[name]) for name in ("trouble", "unreachable_leaders")}
+        definitions = {**definitions, **callers}
     required, pending = set[str](), [*REQUIRED_FUNCTIONS, *_find_calls(" ".join(used))]
     while pending:
         name = pending.pop()
@@ -369,6 +372,12 @@ def _load_functions() -> dict[str, str]:
     text = text.replace("@PROBE_SCRIPT@\n", textwrap.indent(PROBE_SCRIPT, "    "))
     text = text.replace("@DISK_SPACE_SCRIPT@\n", textwrap.indent(disk_space.CHECK_SCRIPT, "    "))
     return {match[1]: match[0] for match in _SHELL_FUNCTION_PATTERN.finditer(text)}
+
+
+def _can_split_leaders(plan: Plan, rows: Sequence[StepForecast]) -> bool:
+    """Return whether the old and the new node can be members while no pod lists both."""
+    is_replacement = plan.old is not None and plan.new is not None
+    return bool(isolated_addresses(plan.steps)) or (is_replacement and any(row.hazard for row in rows))
 
 
 def isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:

@@ -1,29 +1,49 @@
-"""Report a write stall that a stopping run leaves behind, because the transfer that would end it could cost quorum."""
+"""End a stall of sb in which no ovn-northd lists both leaders, even if the transfer can cost quorum for a moment."""
 
 from __future__ import annotations
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, nb_leader
-from harness.cluster.transfer_risk import is_transfer_safe
-from harness.procedures.steps.leadership import find_leader_hosts
+from contextlib import suppress
+
+from harness.cluster import DATABASES, ClusterView, Database
+from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
+from harness.errors import StepFailed
+from harness.executor import Executor, WaitTimeout
+from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts
+from harness.procedures.steps.transfer import request_transfer
+from harness.procedures.steps.warnings import report_warning
+
+_MAX_TRANSFERS = 4
+"""The attempts of a stopping run. If the former leader restarts, the next elections can split the leaders again."""
 
 
-def describe_withheld_transfer(view: ClusterView) -> str:
-    """Return a warning if no ovn-northd lists both leaders and neither leader can transfer safely, or else "".
+def end_stall(executor: Executor, view: ClusterView) -> bool:
+    """Transfer the leadership of nb if :func:`can_end_stall` allows it. Return whether the request was sent."""
+    if not can_end_stall(view):
+        return False
+    try:
+        return request_transfer(executor, view, Database.NB, is_required=True)
+    except StepFailed as error:  # A leader with a damaged file could not restart.
+        report_warning(f"skipped a leadership transfer: {error}")
+        return False
 
-    The runner does not force that transfer. If the former leader's container exits, nb stops accepting writes too. The
-    container may then fail to restart, because its NODE_IPS lacks a member that can become the leader of nb.
-    """
-    leaders = find_leader_hosts(view)
-    hosts = set(leaders.values())
-    lists = [nb_leader.node_ips_of(pod) for pod in view.pods_of(CENTRAL) if pod.active and pod.ready]
-    if len(hosts) < len(DATABASES) or not lists or any(hosts.issubset(addresses) for addresses in lists):
-        return ""
-    if any(is_transfer_safe(view, (host,)) for host in hosts):
-        return ""
-    places = " and ".join(f"{database} on {view.name_at(host)}" for database, host in leaders.items())
-    return (
-        f"new pods get no network until you act (no ovn-northd lists both leaders: {places}) -> "
-        "restore the failed member, then run `ovnswap resume`. If that is not possible soon, run the leadership "
-        "transfer that `ovnswap status` shows. ovnswap did not send it, because Kube-OVN may restart the former "
-        "leader, and nb and sb would have no quorum until it is back"
-    )
+
+def end_stall_before_stop(executor: Executor) -> None:
+    """End the stall, if there is one, and wait for both leaders. Warn if the stall remains."""
+    view = executor.view()
+    for _ in range(_MAX_TRANSFERS):
+        if not end_stall(executor, view):
+            break
+        with suppress(WaitTimeout):
+            executor.wait(lambda: _is_settled(executor.view()), SETTLE_TIMEOUT, "nb and sb to have leaders")
+        view = executor.view()
+    if is_sb_stalled_by_lists(view):
+        leaders = find_leader_hosts(view).items()
+        places = " and ".join(f"{database} on {view.name_at(host)}" for database, host in leaders)
+        report_warning(f"new pods get no network (no ovn-northd lists both leaders: {places}) -> run ovnswap status")
+
+
+def _is_settled(view: ClusterView) -> bool:
+    """Return whether both databases have a leader whose pod is Ready."""
+    leaders = [view.leader(database) for database in DATABASES]
+    pods = [view.central_pod(pair[0]) if pair is not None else None for pair in leaders]
+    return all(pod is not None and pod.ready for pod in pods)

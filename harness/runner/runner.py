@@ -35,7 +35,7 @@ from harness.procedures.steps.rollout import pause_rollout
 from harness.procedures.steps.warnings import receive_warnings
 from harness.runner._lock_guard import LockGuard
 from harness.runner._rebuild_guard import RebuildGuard
-from harness.runner._split_leaders import describe_withheld_transfer
+from harness.runner._split_leaders import end_stall_before_stop
 from harness.runner._suspension_guard import SuspensionGuard
 from harness.runner.client_port_guard import ClientPortGuard
 from harness.runner.election_timers import TimerOverride
@@ -282,7 +282,8 @@ class Runner:
                 self._lock_guard.check_before_stop()
             if self._has_changed_cluster and self._is_guarded_change and isinstance(error, StepFailed):
                 self._move_leaders_for_clients()
-                self._warn_if_leaders_are_split()
+                with suppress(OvnswapError):  # This must not replace the error that stopped the run.
+                    end_stall_before_stop(self._executor.inner)
             self._timers.restore()
             raise
         self._timers.restore()
@@ -325,11 +326,6 @@ class Runner:
     def _move_unusable_leaders(self, view: ClusterView) -> None:
         for host in sorted({*find_members_unknown_to_clients(view), *self._port_guard.blocked_hosts}):
             transfer_leadership_away(self._executor, view.name_at(host), is_required=True)
-
-    def _warn_if_leaders_are_split(self) -> None:
-        with suppress(OvnswapError):  # This must not replace the error that stopped the run.
-            if warning := describe_withheld_transfer(self._executor.view()):
-                self._report_warning(warning)
 
     def _restore_rollout_pause(self) -> None:
         """Pause the rollout again if another client resumed it while it was supposed to stay paused.

@@ -8,10 +8,12 @@ from contextlib import contextmanager, suppress
 from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
+from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
 from harness.executor import Executor, LabExecutor, WaitTimeout
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
 from harness.procedures.steps.northd_handover import can_postpone_nb_transfer, follow_leaders
 from harness.procedures.steps.transfer import can_transfer
+from harness.runner._split_leaders import end_stall
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.guard_transfers import mark_transfer
 
@@ -23,6 +25,9 @@ _MAX_OPTIONAL_TRANSFERS = 4
 The count restarts when a step begins with a suitable leader. The limit keeps a transfer that has no effect from
 delaying every step.
 """
+
+_STALL_GRACE = 30.0
+"""The seconds for which sb stalls before a transfer may risk quorum. A member that only restarts is back by then."""
 
 
 class StartGuard(ExecutorWrapper):
@@ -54,6 +59,7 @@ class StartGuard(ExecutorWrapper):
         self._kicked: set[Database] = set()
         self._optional_transfers: Counter[Database] = Counter()
         self._is_step_acting = False
+        self._stalled_since: float | None = None
 
     def __getattr__(self, name: str) -> Any:
         """Expose the rest of the executor, because a custom step may use attributes of its own backend."""
@@ -76,7 +82,8 @@ class StartGuard(ExecutorWrapper):
             if not result and self._is_step_acting:
                 self._on_wait(reason)
             if not result and (view := self._unused_view()) is not None:
-                self._transfer_if_unlisted(view)
+                if not self._end_lasting_stall(view):
+                    self._transfer_if_unlisted(view)
                 self._on_poll(view)
             return result
 
@@ -142,6 +149,25 @@ class StartGuard(ExecutorWrapper):
             follow_leaders(self.inner, view)  # The leader has to stay, so ovn-northd's lock moves instead.
         return {database: is_optional for database, is_optional in databases.items() if database not in unsafe}
 
+    def _are_kicks_settled(self, view: ClusterView) -> bool:
+        """Return whether the outcome of each kick is known. A new leader could drop an uncommitted removal."""
+        return all(nb_leader.is_membership_settled(view, kicked) for kicked in self._kicked)
+
+    def _end_lasting_stall(self, view: ClusterView) -> bool:
+        """Move the leader of nb if no ovn-northd has listed both leaders for a while. Return whether it was asked."""
+        if not self._enabled or not is_sb_stalled_by_lists(view):
+            self._stalled_since = None
+            return False
+        if self._stalled_since is None:
+            self._stalled_since = view.at
+        if view.at - self._stalled_since < _STALL_GRACE or not can_end_stall(view) or not self._are_kicks_settled(view):
+            return False
+        self._stalled_since = None
+        with mark_transfer(is_outside_action=not self._is_step_acting):
+            is_sent = end_stall(self.inner, view)
+        self.transfers += is_sent
+        return is_sent
+
     def _transfer_if_unlisted(self, view: ClusterView) -> None:
         # sb moves first, because its new leader grants ovn-northd's lock again. A pod that waits for nb is more urgent.
         order = (Database.NB, Database.SB) if nb_leader.is_start_blocked(view) else (Database.SB, Database.NB)
@@ -149,8 +175,7 @@ class StartGuard(ExecutorWrapper):
         for database in order:
             if database not in databases:
                 continue
-            # A new leader could drop an uncommitted removal, so wait until the outcome of each kick is known.
-            if not all(nb_leader.is_membership_settled(view, kicked) for kicked in self._kicked):
+            if not self._are_kicks_settled(view):
                 return
             self.transfers += 1
             self._optional_transfers[database] += databases[database]

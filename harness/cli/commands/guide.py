@@ -31,7 +31,7 @@ from harness.cluster.database_copy import reason_to_keep_files
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
-from harness.cluster.transfer_risk import can_transfer_stop_leader
+from harness.cluster.transfer_risk import can_end_stall, can_transfer_stop_leader
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.operations import apply
 from harness.operations.apply import check_release
@@ -334,8 +334,12 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
     Such a pod may fail to start, or its ovn-northd may stall sb.
     """
     lines = []
-    for database, host in nb_leader.unlisted_leaders(view).items():  # nb comes first.
-        is_required = database is Database.NB and nb_leader.is_start_blocked(view)
+    unlisted = nb_leader.unlisted_leaders(view)
+    is_stalled = can_end_stall(view)
+    if is_stalled and not any(can_transfer(view, database) for database in unlisted):
+        unlisted = {Database.NB: nb_leader.leader_host(view) or ""}
+    for database, host in unlisted.items():  # nb comes first.
+        is_required = database is Database.NB and (is_stalled or nb_leader.is_start_blocked(view))
         if not (is_required or can_transfer(view, database)):
             continue
         node = clean(view.name_at(host))

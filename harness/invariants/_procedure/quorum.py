@@ -17,7 +17,7 @@ from harness.invariants._procedure.effects import (
     kicked_host,
     predict_standing,
 )
-from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault
+from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault, record_transfer
 from harness.invariants.actions import OperatorAction
 from harness.invariants.base import Damage, EndState, Grade, Invariant
 from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
@@ -51,6 +51,8 @@ class QuorumMargin(Invariant):
             self._check_action(act)
         if (method := find_stop_method(act)) is not None:
             self._record_stop(act, method)
+        if act.what == "move_leadership":
+            record_transfer(self.context, act)
 
     def _record_stop(self, act: OperatorAction, method: StopMethod) -> None:
         """Record the servers that ``act`` stops and the outages that it ignores, in case P2 sees a quorum loss."""

@@ -3,6 +3,9 @@
 A fault is responsible only for the servers that it took down, kept down or partitioned. A server that the procedure
 stopped is the procedure's responsibility, unless the procedure had no time to notice another failure.
 
+A former leader that the leader checker stops counts as stopped by the procedure only if the transfer was needless. A
+transfer is needed if a pod or a client does not list the leader, because writes can otherwise stall for good.
+
 P1 applies the rule before an action, and P2 after a quorum loss.
 """
 
@@ -11,12 +14,37 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.quorum import QuorumSample
+from harness.cluster.transfer_risk import CHECKER_ROUND
 from harness.invariants._procedure.effects import current_standing
+from harness.invariants.actions import OperatorAction
 from harness.invariants.fault_history import STOPPING_FAULTS
 from harness.invariants.outages import Server, ServerOutage, StopMethod
 from harness.invariants.run_context import RunContext
+
+_NOTICE_SECONDS = 30.0
+"""The age from which an outage must be known to a procedure that transfers leadership. Its checks come before that."""
+
+
+def record_transfer(context: RunContext, act: OperatorAction) -> None:
+    """Record the leadership transfer ``act`` if it risks quorum although everything can reach the leader."""
+    known_since = act.at - _NOTICE_SECONDS - context.reaction_seconds
+    node = act.view.node(str(act.arguments[1]))
+    if node is None or not any(outage.stopped_at < known_since for outage in context.outages.current.values()):
+        return
+    if context.fault_history.list_periods(node.address):
+        return  # The transfer may avoid a fault of the leader, such as a blocked client port.
+    environments = [*(pod.env for pod in act.view.pods if pod.active), *(item.env for item in act.view.workloads)]
+    lists = [split_list(env[name]) for env in environments for name in ("NODE_IPS", "OVN_DB_IPS") if name in env]
+    if all(node.address in addresses for addresses in lists):
+        context.outages.needless_transfers[node.address] = act.at
+
+
+def _follows_needless_transfer(context: RunContext, outage: ServerOutage) -> bool:
+    transferred_at = context.outages.needless_transfers.get(outage.host)
+    return transferred_at is not None and outage.request is None and outage.stopped_at <= transferred_at + CHECKER_ROUND
 
 
 def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages: Sequence[ServerOutage]) -> bool:
@@ -27,6 +55,10 @@ def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages
     stopped_by_fault = {outage.host for outage in outages if _is_stopped_by_fault(context, outage, loss.at)}
     if Standing(loss.members, frozenset(loss.members) - stopped_by_fault).margin < 0:
         return True  # No procedure could have kept quorum.
+    if any(
+        _follows_needless_transfer(context, outage) for outage in new_outages if outage.host not in stopped_by_fault
+    ):
+        return False
     requests = [outage.request for outage in new_outages if outage.request and outage.host not in stopped_by_fault]
     if not requests and _had_partition_cost_quorum(context, loss, new_outages):
         return True  # Without a leader, the liveness probes fail on every member.

@@ -163,6 +163,7 @@ trouble() (
   done
   # Just before a pod is deleted, a transfer could make its server the leader.
   [ -n "$is_restarting" ] || keep_nb_listed || exit 0
+  [ -z "$why" ] || end_lasting_stall
   [ -z "$why" ] || exit 0
   keep_together
 )

@@ -3,7 +3,7 @@
 # keep_together: the old and the new node cannot reach each other. If each leads
 # one database, transfer leadership away from the new node.
 keep_together() (
-  [ -n "$leaving" ] && [ -n "$joining" ] || exit 0
+  [ -n "${leaving-}" ] && [ -n "${joining-}" ] || exit 0
   nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
   case "$nb $sb" in
     "$leaving $joining") db=sb ;;
@@ -16,6 +16,42 @@ keep_together() (
   transfer_leadership "$db" "$joining" "$required"
   echo "the two leaders are on $leaving and $joining, which cannot connect"
 )
+
+# stalled_sb: print a reason if no Ready pod lists both leaders, so that sb
+# receives no changes.
+stalled_sb() (
+  [ -n "$(pods_listing no "$(ready_ips)")" ] || exit 0
+  nb=$(ask nb | read_raft leader) sb=$(ask sb | read_raft leader)
+  [ -n "$nb" ] && [ -n "$sb" ] && [ "$nb" != "$sb" ] || exit 0
+  [ -n "$(pods_listing yes "$(address_of "$nb") $(address_of "$sb")")" ] ||
+    echo "no ovn-northd lists both leaders, $nb and $sb"
+)
+
+# end_stall: if sb is stalled, move the leader of nb even if that can cost
+# quorum, and print why. Such a loss ends when the former leader has restarted,
+# so its pod must be Ready and its sb server must be a live member.
+end_stall() (
+  why=$(stalled_sb) && [ -n "$why" ] || exit 0
+  case $(central '{.spec.paused} {.spec.minReadySeconds}') in
+    'true '* | *' 31536000') ;;
+    *) exit 0 ;;  # A running rollout may be about to stop another server.
+  esac
+  leader=$(ask nb | read_raft leader)
+  at=$(address_of "$leader")
+  case " $(ready_ips)" in *" $at "*) ;; *) exit 0 ;; esac
+  member_states sb | grep -qFx "$at live" || exit 0
+  transfer_leadership nb "$leader" required || exit 0
+  try_for 120 not_back "$leader"
+  echo "$why"
+)
+
+# end_lasting_stall: like end_stall, but first give a restarting member the time
+# to return.
+end_lasting_stall() {
+  [ -n "$(stalled_sb)" ] || return 0
+  try_for 30 stalled_sb
+  end_stall
+}
 
 # unlisted_nodes ROWS IPS [SB_IP]: print the nodes that must not lead nb, or
 # nothing if no other node could. ROWS is the output of `pods`, and IPS is the
@@ -196,7 +232,8 @@ unlisted_leaders() {
 list_leaders() { try_for 15 unlisted_leaders; }
 
 # unreachable_leaders: transfer each leadership that a write client cannot
-# reach, because its OVN_DB_IPS lacks the leader. Print the transfers.
+# reach, because its OVN_DB_IPS lacks the leader. Also end a stall of sb. Print
+# the transfers.
 unreachable_leaders() (
   ip='containers[*].env[?(@.name=="OVN_DB_IPS")].value}{" "}{end}'
   lists=$(
@@ -215,4 +252,5 @@ unreachable_leaders() (
       break
     done
   done
+  end_stall
 )

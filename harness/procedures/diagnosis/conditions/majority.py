@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Mem
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
-from harness.cluster.transfer_risk import is_transfer_safe
+from harness.cluster.transfer_risk import can_end_stall, is_transfer_safe
 from harness.procedures.advice_tags import (
     request_output,
 )
@@ -427,11 +427,14 @@ def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
         return
     # Suggest a transfer away from the leader that fewer pods list in their NODE_IPS.
     database = min(leaders, key=lambda db: sum(leaders[db][1] in listed for listed in lists))
+    is_safe = is_transfer_safe(view, (leaders[database][1],))
+    if not is_safe and can_end_stall(view):
+        database, is_safe = Database.NB, True  # A quorum loss after this transfer ends by itself.
     node, host = leaders[database]
     command = f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership"
     led = " and ".join(f"{db} on {name}" for db, (name, _) in leaders.items())
     caution = ""
-    if not is_transfer_safe(view, (host,)):
+    if not is_safe:
         caution = (
             "restore the failed member if there is one, because Kube-OVN may restart a former leader, "
             "and nb and sb would have no quorum until it is back; otherwise "

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from harness.procedures.diagnosis.conditions import majority
@@ -30,10 +32,13 @@ def test_advice_for_missing_northd_transfers_leader_that_fewer_pods_have_in_node
     assert "kube-ovn-control-plane3" in finding.todo, "the advice names the node that must not become the leader"
 
 
-@pytest.mark.parametrize("has_failed_member", [True, False])
-def test_advice_for_missing_northd_warns_only_if_transfer_can_cost_quorum(has_failed_member: bool) -> None:
+@pytest.mark.parametrize("is_rollout_paused", [True, False])
+def test_advice_for_missing_northd_warns_only_if_quorum_loss_may_last(is_rollout_paused: bool) -> None:
     cluster = with_pod_node_ips(healthy(3).kube_ovn("v1.16.2"), THREE[:21], THREE[:21], THREE[11:])
-    if has_failed_member:
-        cluster.kill(B)
     (finding,) = majority.detect_missing_northd.detect(cluster.view())
-    assert mentions(finding.todo, "quorum") is has_failed_member
+    assert not mentions(finding.todo, "quorum")
+    cluster.kill(B)
+    view = cluster.view()
+    view = replace(view, workloads=tuple(replace(workload, paused=is_rollout_paused) for workload in view.workloads))
+    (finding,) = majority.detect_missing_northd.detect(view)
+    assert mentions(finding.todo, "quorum") is not is_rollout_paused
