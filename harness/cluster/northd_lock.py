@@ -88,7 +88,7 @@ def _find_reachable_pods(view: ClusterView) -> list[Pod]:
     return [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.ready and pod.node not in unreachable]
 
 
-def find_unresponsive_hosts(view: ClusterView) -> frozenset[str]:
+def find_suspect_hosts(view: ClusterView) -> frozenset[str]:
     """Return the hosts of the members and pods that may have stopped without closing their connections.
 
     A host is left out if its node responds and shows that the container has exited, as in every planned restart.
@@ -107,8 +107,8 @@ def find_unresponsive_hosts(view: ClusterView) -> frozenset[str]:
     return frozenset(filter(may_still_run, hosts - health.live_hosts(view, Database.SB)))
 
 
-def find_silent_hosts(view: ClusterView) -> frozenset[str]:
-    """Return the unresponsive hosts from which the leader of sb has not received a recent message either.
+def find_unresponsive_hosts(view: ClusterView) -> frozenset[str]:
+    """Return the suspect hosts from which the leader of sb has not received a recent message either.
 
     A failed query alone proves nothing, because ovn-northd keeps working on a node whose kubelet is down.
     """
@@ -116,7 +116,7 @@ def find_silent_hosts(view: ClusterView) -> frozenset[str]:
         return frozenset()
     _, leader = pair
     heard = {host_of(entry.address) for entry in leader.servers if leader.has_heard_from(entry)}
-    return find_unresponsive_hosts(view) - heard
+    return find_suspect_hosts(view) - heard
 
 
 def has_incomplete_pods(view: ClusterView) -> bool:

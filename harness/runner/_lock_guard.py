@@ -26,7 +26,7 @@ class LockGuard:
 
     def check(self, view: ClusterView) -> None:
         """Free the lock if it is stuck, unless the previous check was recent."""
-        if view.at >= self._next_check_at and northd_lock.find_silent_hosts(view):
+        if view.at >= self._next_check_at and northd_lock.find_unresponsive_hosts(view):
             self._next_check_at = view.at + _CHECK_INTERVAL
             self._free_if_stuck(view)
 
@@ -36,9 +36,9 @@ class LockGuard:
             view = self._executor.view()
             if (leader := view.leader(Database.SB)) is None:
                 return
-            unresponsive = northd_lock.find_unresponsive_hosts(view)
-            if unresponsive and not northd_lock.find_silent_hosts(view):
-                if not is_lock_stuck(self._executor, view, unresponsive):
+            suspects = northd_lock.find_suspect_hosts(view)
+            if suspects and not northd_lock.find_unresponsive_hosts(view):
+                if not is_lock_stuck(self._executor, view, suspects):
                     return
                 # Only the leader's status can tell a lost node from one whose kubelet is down, and that takes time.
                 self._executor.sleep(2 * leader[1].election_timer / 1000)
@@ -46,7 +46,7 @@ class LockGuard:
             self._free_if_stuck(view)
 
     def _free_if_stuck(self, view: ClusterView) -> None:
-        if not is_lock_stuck(self._executor, view, northd_lock.find_silent_hosts(view)):
+        if not is_lock_stuck(self._executor, view, northd_lock.find_unresponsive_hosts(view)):
             return
         self._next_check_at = view.at + _RETRY_INTERVAL
         if free_lock(self._executor, view):

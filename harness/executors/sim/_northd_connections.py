@@ -220,7 +220,7 @@ class NorthdConnections:
         self._update_queues(now)
         holder = self.find_holder()
         self.last_holder = holder or self.last_holder
-        is_steady = is_steady and not any(queue.has_silent_client for queue in self._queues.values())
+        is_steady = is_steady and not any(queue.has_unresponsive_client for queue in self._queues.values())
         self._steady_state = state if is_steady and holder is not None else None
         if holder is None or holder not in running or holder.is_paused:
             return False

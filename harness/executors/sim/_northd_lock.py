@@ -18,10 +18,10 @@ TIE_CHOICE = "ovn-northd lock"
 
 @dataclass(slots=True)
 class _Request:
-    """One instance's request for the lock. ``silent_since`` is None while the instance responds to the server."""
+    """One instance's request for the lock. ``unresponsive_since`` is None while the instance responds to the server."""
 
     container: SimulatedContainer
-    silent_since: float | None = None
+    unresponsive_since: float | None = None
 
 
 class LockQueue:
@@ -39,8 +39,8 @@ class LockQueue:
         return [request.container for request in self._requests]
 
     @property
-    def has_silent_client(self) -> bool:
-        return any(request.silent_since is not None for request in self._requests)
+    def has_unresponsive_client(self) -> bool:
+        return any(request.unresponsive_since is not None for request in self._requests)
 
     def add(self, containers: Sequence[SimulatedContainer], preferred: SimulatedContainer | None) -> None:
         """Add a request for each of ``containers`` that has none. By default, ``preferred`` wins a tie."""
@@ -70,8 +70,8 @@ class LockQueue:
             if container not in connected:
                 return False
             if not container.is_paused:
-                request.silent_since = None
+                request.unresponsive_since = None
                 return True
-        if request.silent_since is None:
-            request.silent_since = now
-        return now - request.silent_since < self._timeout
+        if request.unresponsive_since is None:
+            request.unresponsive_since = now
+        return now - request.unresponsive_since < self._timeout

@@ -41,24 +41,24 @@ def _is_active(executor: Executor, pod: Pod) -> bool:
     return northd_lock.ACTIVE_STATUS in _send(executor, pod, "status").text
 
 
-def is_lock_stuck(executor: Executor, view: ClusterView, silent_hosts: Collection[str]) -> bool:
-    """Return whether an instance on one of ``silent_hosts`` holds the lock, without using it.
+def is_lock_stuck(executor: Executor, view: ClusterView, unresponsive_hosts: Collection[str]) -> bool:
+    """Return whether an instance on one of ``unresponsive_hosts`` holds the lock, without using it.
 
-    No command shows the holder of a lock. It must be on a silent host if an instance waits for the lock, and no
+    No command shows the holder of a lock. It must be on an unresponsive host if an instance waits for the lock, and no
     instance elsewhere can have it.
     """
-    if not silent_hosts:
+    if not unresponsive_hosts:
         return False
     unreachable = {report.node for report in view.reports if report.query_failed}
     is_waiting = False
     for pod in view.pods_of(CENTRAL):
-        is_silent = pod.address in silent_hosts
-        if pod.node is None or (is_silent and pod.node in unreachable):
+        is_unresponsive = pod.address in unresponsive_hosts
+        if pod.node is None or (is_unresponsive and pod.node in unreachable):
             continue  # An exec would wait for its timeout.
         status = _send(executor, pod, "status").text
         if northd_lock.ACTIVE_STATUS in status:
             return False
-        if is_silent:
+        if is_unresponsive:
             continue
         if pod.ready and pod.active and northd_lock.STATUS_PREFIX not in status:
             return False  # The active instance does not respond while it recomputes a large sb.
@@ -80,14 +80,14 @@ def free_lock(executor: Executor, view: ClusterView) -> bool:
             return False
     except Inconclusive:
         pass  # The instances show whether the command has arrived.
-    silent_hosts = northd_lock.find_silent_hosts(view)
-    names = ", ".join(sorted(map(view.name_at, silent_hosts)))
+    unresponsive_hosts = northd_lock.find_unresponsive_hosts(view)
+    names = ", ".join(sorted(map(view.name_at, unresponsive_hosts)))
     report_warning(
         f"writes to sb had stopped (ovn-northd held its lock on an unresponsive node: {names}) -> "
         f"ovnswap has freed the lock by making the sb clients of {leader[0]} reconnect"
     )
     listing, _ = northd_lock.partition_pods(view, [host_of(leader[1].address)])
-    return _await_new_holder(executor, [pod for pod in listing if pod.ready and pod.address not in silent_hosts])
+    return _await_new_holder(executor, [pod for pod in listing if pod.ready and pod.address not in unresponsive_hosts])
 
 
 def _await_new_holder(executor: Executor, pods: Collection[Pod]) -> bool:
@@ -109,7 +109,7 @@ def _await_new_holder(executor: Executor, pods: Collection[Pod]) -> bool:
 def _try_handover(executor: Executor, view: ClusterView, hosts: Collection[str], stopping: Collection[str]) -> Handover:
     """Call :func:`_requeue_unsuitable`. Free the lock if an unresponsive instance has it, or was next in the queue."""
     result = _requeue_unsuitable(executor, view, hosts, stopping)
-    if result is not Handover.PENDING or not is_lock_stuck(executor, view, northd_lock.find_silent_hosts(view)):
+    if result is not Handover.PENDING or not is_lock_stuck(executor, view, northd_lock.find_unresponsive_hosts(view)):
         return result
     if not free_lock(executor, view):
         return Handover.IMPOSSIBLE  # Further attempts would only disconnect the clients again.

@@ -229,7 +229,9 @@ def test_nb_transfer_is_postponed_only_after_handover_while_member_is_down(lab, 
     lab.sleep(2)
     if is_member_down:
         scenario.power_off(lab, OUTDATED[-1])
-        lab.sleep(11)  # The lock passes to this lost standby first, and is freed only if the node counts as silent.
+        lab.sleep(
+            11
+        )  # The lock passes to this lost standby first, and is freed only if the node counts as unresponsive.
     assert scenario.leader(lab, Database.NB) == NEW
     assert can_postpone_nb_transfer(lab, lab.view()) == (can_hand_over and is_member_down)
 

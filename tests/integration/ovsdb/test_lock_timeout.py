@@ -26,7 +26,7 @@ def lab(request):
         yield lab
 
 
-def silence_holder(lab, kind, *, is_clean=False):
+def fail_holder(lab, kind, *, is_clean=False):
     """Inject a fault on a follower that holds the lock. Return a function that waits until another instance has it."""
     if FaultKind.PARTITION not in lab.faults:
         pytest.skip("a node can lose its packets only in a network namespace")
@@ -48,22 +48,22 @@ def silence_holder(lab, kind, *, is_clean=False):
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION])
-def test_silent_holder_keeps_lock_for_two_probe_intervals(lab, kind):
-    assert 105 <= silence_holder(lab, kind)() <= 150
+def test_unresponsive_holder_keeps_lock_for_two_probe_intervals(lab, kind):
+    assert 105 <= fail_holder(lab, kind)() <= 150
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.CRASH])
 def test_clean_shutdown_and_crash_free_lock(lab, kind):
-    assert silence_holder(lab, kind, is_clean=True)() <= 30
+    assert fail_holder(lab, kind, is_clean=True)() <= 30
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION])
 def test_reconnect_frees_lock_without_election(lab, kind):
-    measure = silence_holder(lab, kind)
+    measure = fail_holder(lab, kind)
 
     def find_view_with_stuck_lock():
         view = lab.view()
-        return view if is_lock_stuck(lab, view, northd_lock.find_silent_hosts(view)) else None
+        return view if is_lock_stuck(lab, view, northd_lock.find_unresponsive_hosts(view)) else None
 
     view = lab.wait(find_view_with_stuck_lock, 60, "the lock to be stuck")
     with pytest.warns(RuntimeWarning, match="held its lock"):

@@ -18,7 +18,7 @@ from harness.tape import Edit, Tape, parse
 from tests.support.northd_lock import find_active_nodes, give_lock_to_follower
 
 SPEC = ClusterSpec(members=5, versions=V1_16_2)
-SILENT_FAULTS = (FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.ONE_WAY, FaultKind.CLIENT_CUT)
+DISCONNECTING_FAULTS = (FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.ONE_WAY, FaultKind.CLIENT_CUT)
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def measure_stall(lab, seconds=140):
     return lab.client().stop().longest_stall(Database.SB)
 
 
-@pytest.mark.parametrize("kind", SILENT_FAULTS)
+@pytest.mark.parametrize("kind", DISCONNECTING_FAULTS)
 def test_unreachable_holder_keeps_lock_for_two_probe_intervals(lab, kind):
     lab.inject(Fault(kind, (start_client(lab),)))
     assert 119 <= measure_stall(lab) <= 123

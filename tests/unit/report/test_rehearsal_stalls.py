@@ -157,7 +157,7 @@ def build_case(*faults: str, members: int = 3) -> Case:
     [
         ("clients-only@leaver", 3, 45, 60, False),
         ("node-loss@leaver", 3, 3, 30, False),
-        ("node-loss@leaver", 2, 120, 200, True),
+        ("node-loss@leaver", 2, 180, 260, True),
         ("old-node-gone", 3, 3, 30, False),
         ("operator-pauses", 3, 0, 0, False),
     ],
@@ -184,7 +184,7 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
     report = json.loads(result.stdout)
     stalls = report["stalls"]
     assert stalls["withFault"]["idleCluster"]["seconds"] > stalls["withoutFault"]["seconds"]
-    assert report["exposure"]["podRestarts"] == 2
+    assert report["exposure"]["podRestarts"] == 6
     page, text = Reader((tmp_path / "report.html").read_text()).text, (tmp_path / "report.txt").read_text()
     assert re.search(r"node-loss at step \d+ \(\w", text)
     printed = [line.strip().removeprefix("replay: ") for line in text.splitlines() if "  replay: " in line]

@@ -65,11 +65,11 @@ def replace_with_fault(lab, fault):
 
 def is_stuck(lab):
     view = lab.view()
-    return is_lock_stuck(lab, view, northd_lock.find_silent_hosts(view))
+    return is_lock_stuck(lab, view, northd_lock.find_unresponsive_hosts(view))
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.PAUSE])
-def test_run_frees_lock_of_silent_holder(lab, reconnects, kind):
+def test_run_frees_lock_of_unresponsive_holder(lab, reconnects, kind):
     notes, stall = replace_with_fault(lab, Fault(kind, (THIRD,)))
     assert stall <= 25
     assert reconnects == [FIRST]
