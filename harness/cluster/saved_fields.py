@@ -28,22 +28,17 @@ TEMPORARY_MIN_READY_SECONDS = "temporary-min-ready-seconds"
 ANNOTATIONS_BY_FIELD[TEMPORARY_MIN_READY_SECONDS] = f"ovnswap/{TEMPORARY_MIN_READY_SECONDS}"
 
 
-def read(metadata: Mapping[str, Any]) -> dict[str, int]:
-    """Return the saved values by field name. Annotations that do not contain a number are ignored."""
-    annotations = metadata.get("annotations") or {}
-    texts = {field: str(annotations.get(key, "")) for field, key in ANNOTATIONS_BY_FIELD.items()}
-    return {field: int(text) for field, text in texts.items() if re.fullmatch("[0-9]{1,9}", text)}
-
-
 def read_trusted(item: Mapping[str, Any]) -> dict[str, int]:
-    """Return the saved values of the workload ``item``, without a progress deadline that no hold overrides now.
+    """Return the saved values of the workload ``item`` by field name. Annotations without a number are ignored.
 
-    A ReplicaSet keeps the annotations that its Deployment had, and ``kubectl rollout undo`` copies them back.
+    A progress deadline is also ignored unless a hold overrides it now. A ReplicaSet keeps the annotations that its
+    Deployment had, and ``kubectl rollout undo`` copies them back.
     """
-    saved = read(item["metadata"])
+    annotations = item["metadata"].get("annotations") or {}
+    texts = {field: str(annotations.get(key, "")) for field, key in ANNOTATIONS_BY_FIELD.items()}
     if item["spec"].get(PROGRESS_DEADLINE) != HOLD_PROGRESS_DEADLINE:
-        saved.pop(PROGRESS_DEADLINE, None)
-    return saved
+        del texts[PROGRESS_DEADLINE]
+    return {field: int(text) for field, text in texts.items() if re.fullmatch("[0-9]{1,9}", text)}
 
 
 def build_patch(field: str, value: int, current: int, saved: Mapping[str, int]) -> dict[str, Any]:
