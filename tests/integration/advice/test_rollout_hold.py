@@ -12,6 +12,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.procedures import guarded, steps
+from harness.procedures.membership import PlanOptions
 from harness.procedures.steps import RollNextPod
 from harness.runner import Runner
 from harness.tape import Tape
@@ -28,6 +29,8 @@ PLANNERS = {
     "remove": lambda view: guarded.remove(view, B),
     "replace": lambda view: guarded.replace(view, B, D),
 }
+HOLDS = [("add", 0), ("remove", 0), ("replace", 0), ("replace", 1)]
+"""Each verb with the index of each of its rollouts."""
 VERSIONS = Versions((1, 34), "v1.15.24", "3.5.4")
 OWN_SETTINGS = {"minReadySeconds": 7, "progressDeadlineSeconds": 900}
 ABSENCE = 300.0
@@ -51,11 +54,11 @@ def list_pods(lab):
     return {pod.name for pod in lab.kube.pods_of(CENTRAL) if pod.active}
 
 
-def run_until_roll(lab, verb):
-    """Run a plan up to the step that replaces its first pod. Return the plan, its view and the step's number."""
+def run_until_roll(lab, verb, rollout=0):
+    """Run a plan up to the first pod of a rollout. Return the plan, its view and the step's number."""
     view = lab.view()
     plan = PLANNERS[verb](view)
-    (index,) = (i for i, step in enumerate(plan.steps) if isinstance(step, RollNextPod) and step.number == 1)
+    index = [i for i, step in enumerate(plan.steps) if isinstance(step, RollNextPod) and step.number == 1][rollout]
     Runner(lab, replace(plan, steps=plan.steps[:index])).run()
     lab.sleep(35.0)
     return plan, view, index + 1
@@ -93,9 +96,9 @@ def assert_finished(lab, verb):
 
 
 @pytest.mark.parametrize("route", ROUTES)
-@pytest.mark.parametrize("verb", PLANNERS)
-def test_rollout_replaces_first_pod_only_while_operator_is_absent(lab, monkeypatch, tmp_path, route, verb):
-    plan, view, number = run_until_roll(lab, verb)
+@pytest.mark.parametrize(("verb", "rollout"), HOLDS)
+def test_rollout_replaces_first_pod_only_while_operator_is_absent(lab, monkeypatch, tmp_path, route, verb, rollout):
+    plan, view, number = run_until_roll(lab, verb, rollout)
     deleted = disappear_after_resume(lab, monkeypatch)
     assert ROUTES[route](Task(lab, plan, view, range(number, number + 1), 1800.0, tmp_path))
     assert [len(pods) for pods in deleted] == [1]
@@ -108,7 +111,7 @@ def test_rollout_without_hold_replaces_more_pods(lab, monkeypatch, tmp_path):
     monkeypatch.setattr(rollout_hold, "is_hold_requested", lambda: False)
     deleted = disappear_after_resume(lab, monkeypatch)
     run_with_runner(Task(lab, plan, view, range(number, number + 1), 1800.0, tmp_path))
-    assert [len(pods) for pods in deleted] == [4]
+    assert [len(pods) for pods in deleted] == [3]
 
 
 def leave_held(lab):
@@ -136,11 +139,11 @@ def test_new_plan_finishes_held_rollout_and_restores_settings(lab, tmp_path, rou
     assert_finished(lab, verb)
 
 
-@pytest.mark.parametrize("verb", PLANNERS)
-def test_plan_and_its_continuation_never_race_with_recount(verb):
+@pytest.mark.parametrize(("verb", "rollout"), HOLDS)
+def test_plan_and_its_continuation_never_race_with_recount(verb, rollout):
     tape = Tape(seed=11)
     with closing(Lab(ClusterSpec(members=3, spares=1, versions=VERSIONS), tape)) as lab:
-        run_until_roll(lab, verb)
+        run_until_roll(lab, verb, rollout)
         leave_held(lab)
         Runner(lab, PLANNERS[verb](lab.view())).run()
     assert "kube: deployment sees spec" in tape.names
@@ -164,6 +167,10 @@ def test_rollback_finishes_held_rollout(lab):
 
 
 def test_step_stops_at_once_if_rollout_has_replaced_old_member(lab, monkeypatch):
+    # Only this order removes the old node from NODE_IPS while it is still a member.
+    monkeypatch.setitem(
+        PLANNERS, "replace", lambda view: guarded.replace(view, B, D, PlanOptions(fewest_restarts=True))
+    )
     plan, _, number = run_until_roll(lab, "replace")
     monkeypatch.setattr(rollout_hold, "is_hold_requested", lambda: False)
     disappear_after_resume(lab, monkeypatch)
