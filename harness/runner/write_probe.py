@@ -21,7 +21,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.cluster.client_history import Client, History, Write
 from harness.errors import OvnswapError
 from harness.executor import Capability, LabExecutor, Reply
@@ -68,6 +68,8 @@ _COMMAND_NOT_FOUND = 127
 _CLIENT_TIMED_OUT = 142
 """The exit code of ovsdb-client after its own timeout, which ends it with SIGALRM."""
 _CLIENT_ERROR = re.compile(r'(?m)^ovsdb-client: |"error"')
+_SERVER_STOPPED = re.compile(r"(?m)^ovsdb-client: .*(?:failed to connect|End of file|Connection reset|Broken pipe)")
+"""Matches the errors of ovsdb-client if the server in its pod is not running, or exits during the transaction."""
 
 PodCommandRunner = Callable[[str, Sequence[str], float], Reply]
 """Runs a command in a pod's ovn-central container, with a timeout in seconds."""
@@ -121,7 +123,9 @@ class WriteProbe(ExecutorWrapper):
         self._pod_index = dict.fromkeys(DATABASES, 0)
         self._writer_locks = {database: threading.Lock() for database in DATABASES}
         self._client_failures = dict.fromkeys(DATABASES, 0)
-        """The number of attempts in which ovsdb-client ran and failed, as opposed to the exec itself."""
+        """The number of attempts in which a running server did not complete the write."""
+        self._stopped_pods: dict[Database, set[str]] = {database: set() for database in DATABASES}
+        """The pods whose latest attempt for the current write found a stopped server."""
         self._unmeasured = dict.fromkeys(DATABASES, 0.0)
         self._has_written = False
         self._started = 0.0
@@ -252,8 +256,9 @@ class WriteProbe(ExecutorWrapper):
         """Write the counter's next value, trying the members in turn until one succeeds, and record the write.
 
         An attempt that fails early only shows that one pod is unavailable. The write counts as stalled once an attempt
-        has timed out or every member has failed. That requires a failure of ovsdb-client, or that no member runs.
-        A failed exec shows nothing about the database, so its time is recorded as unmeasured instead.
+        has timed out or every member has failed. That requires a running server that does not complete the write, or
+        too few running members for a quorum. Neither a failed exec nor a stopped minority shows anything about the
+        database, so their time is recorded as unmeasured instead.
 
         No write starts while it is uncertain whether the run still holds its lock. The write would have to wait for the
         lock, and that time would be counted as a database stall.
@@ -264,6 +269,7 @@ class WriteProbe(ExecutorWrapper):
         write = Write(database, str(len(writes) + 1), self.now(), None)
         is_stalled, failures = False, 0
         first_client_failure = self._client_failures[database]
+        self._stopped_pods[database].clear()
         while not self._stop_requested.is_set() and not self._failure:
             pods = [*self._pods(database).values()] if not failures or self._has_lock() else []
             started, client_failures = self.now(), self._client_failures[database]
@@ -295,16 +301,16 @@ class WriteProbe(ExecutorWrapper):
             writes.append(replace(write, invoked=self.now()))
 
     def _has_database_failed(self, database: Database, *, since: int) -> bool:
-        """Check whether ovsdb-client has failed more than ``since`` times, or the latest view shows no running member.
-
-        A failed query does not show that.
-        """
+        """Check whether running servers have failed more than ``since`` writes, or too few may run for a quorum."""
         if self._client_failures[database] > since:
             return True
         view = self._view or self.view()
-        if statuses := [status for _, status in view.statuses(database)]:
-            return not any(status.is_member for status in statuses)
-        return not any(pod.ready for pod in view.pods_of(CENTRAL))
+        running = {pod.name for pod in view.pods_of(CENTRAL) if _may_run_member(view, database, pod)}
+        # The latest view can be older than the stop that an attempt has found.
+        running -= self._stopped_pods[database]
+        # The servers disagree during a membership change. Only the smallest configuration proves an outage.
+        sizes = [len(status.servers) for _, status in view.statuses(database) if status.servers]
+        return len(running) < health.majority(min(sizes, default=1))
 
     def _pods(self, database: Database) -> dict[str, str]:
         """Map each member's node to its pod, based on the latest view. The leader comes first."""
@@ -356,7 +362,10 @@ class WriteProbe(ExecutorWrapper):
             arguments += _transaction(Database.SB, {"op": "wait", **copied})
         self._has_written, started = True, self.now()
         reply = self._run(pod, ("sh", "-c", _TIMED_TRANSACTIONS, "transact", *arguments), _EXEC_TIMEOUT)
-        if reply.code == _CLIENT_TIMED_OUT or _CLIENT_ERROR.search(reply.text):
+        self._stopped_pods[database].discard(pod)
+        if _SERVER_STOPPED.search(reply.text):
+            self._stopped_pods[database].add(pod)
+        elif reply.code == _CLIENT_TIMED_OUT or _CLIENT_ERROR.search(reply.text):
             self._client_failures[database] += 1
         if (output := self._read_output(pod, reply)) is None:
             return None
@@ -376,6 +385,14 @@ class WriteProbe(ExecutorWrapper):
         if reply.code == _COMMAND_NOT_FOUND or "executable file not found" in reply.text:
             self._failure = f"pod {pod} has no ovsdb-client or no sh"
         return reply.text if reply.ok and '"error"' not in reply.text else None
+
+
+def _may_run_member(view: ClusterView, database: Database, pod: Pod) -> bool:
+    """Check whether ``pod`` may run a member of ``database``. After a failed query, only its readiness shows that."""
+    report = view.report(database, pod.node or "")
+    if report is None or report.query_failed:
+        return pod.ready
+    return report.status is not None and report.status.is_member
 
 
 def _delete_key(column: str) -> list[object]:
