@@ -48,8 +48,15 @@ class InstalledChart:
         is_recent = not self.version or release >= _FIRST_CHART_V1_THAT_EMPTIES_COMPATIBILITY
         if self.chart != CHART_V2 and is_recent and is_set is not False:
             return True
-        # Early versions of chart v2 leave it empty at the installation, and set it in every upgrade.
-        is_early = release < _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY
+        return self.may_start_compatibility_mode(is_set=is_set)
+
+    def may_start_compatibility_mode(self, *, is_set: bool | None) -> bool:
+        """Check whether an upgrade to the same version may limit ovn-northd to the flows of an older OVN release.
+
+        Only the chart's post-upgrade hook ends that mode. ``is_set`` is whether OVN_VERSION_COMPATIBILITY has a value.
+        """
+        # Early versions of chart v2 leave the variable empty at the installation, and set it in every upgrade.
+        is_early = parse_release(self.version) < _FIRST_CHART_V2_WITH_STORED_COMPATIBILITY
         return self.chart in (CHART_V2, "") and is_early and is_set is not True
 
 
@@ -73,8 +80,11 @@ def _infer_chart(view: ClusterView) -> str:
     return ""
 
 
-def format_upgrade(installed: InstalledChart, addresses: Sequence[str]) -> str:
+def format_upgrade(installed: InstalledChart, addresses: Sequence[str], *, runs_hooks: bool = False) -> str:
     """Return the command that sets the member list to ``addresses``. Without any, the chart uses the labeled nodes.
+
+    The chart's hooks are skipped by default. They prepare a change of the version, and need the ovs-ovn pod of every
+    node. While a node is down, they fail, and Helm then keeps the old list for its next upgrade.
 
     An unknown part becomes a shell variable, and the shell refuses the command until that variable is set.
     """
@@ -84,6 +94,8 @@ def format_upgrade(installed: InstalledChart, addresses: Sequence[str]) -> str:
     version = _quote_or_require(installed.version, "CHART_VERSION")
     # Without these options, Helm would select the newest chart and reset every other value, including TLS.
     options = [f"--version {version}", "--reuse-values"]
+    if not runs_hooks:
+        options.append("--no-hooks")
     options += [f"--set {word(assignment)}" for assignment in list_assignments(installed, addresses)]
     return f"helm upgrade {release} {REPOSITORY}/{chart} -n {namespace} {' '.join(options)}"
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 TLS_SECRET = "kube-ovn-tls"
+HOOK_JOB = "pre-upgrade-hook"
 _LABELED_NODES = """
 {{- $labeled := list }}
 {{- range (lookup "v1" "Node" "" "").items }}
@@ -33,11 +34,13 @@ class Chart:
     members_key: str
     tls_key: str
     has_replica_count: bool = False
+    has_hook: bool = False
+    """Whether every upgrade first runs a Job. That Job never ends without a kubelet, as if a node were down."""
 
 
 CHART_V1 = Chart("kube-ovn", "v1.15.24", "MASTER_NODES", "ENABLE_SSL")
 CHART_V1_12 = Chart("kube-ovn", "v1.12.35", "MASTER_NODES", "ENABLE_SSL", has_replica_count=True)
-CHART_V2 = Chart("kube-ovn-v2", "v1.16.2", "masterNodes", "enableSsl")
+CHART_V2 = Chart("kube-ovn-v2", "v1.16.2", "masterNodes", "enableSsl", has_hook=True)
 
 
 def write_chart(directory: Path, chart: Chart, workloads: Sequence[Mapping[str, Any]], installed: str) -> None:
@@ -66,6 +69,15 @@ def write_chart(directory: Path, chart: Chart, workloads: Sequence[Mapping[str, 
         (directory / f"templates/{name}.yaml").write_text(f"{header}\n{text}\n")
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": TLS_SECRET, "namespace": "kube-system"}}
     (directory / "templates/tls.yaml").write_text(f"{{{{- if {tls} }}}}\n{json.dumps(secret)}\n{{{{- end }}}}\n")
+    if chart.has_hook:
+        (directory / "templates/hook.yaml").write_text(json.dumps(_build_hook()))
+
+
+def _build_hook() -> dict[str, Any]:
+    annotations = {"helm.sh/hook": "pre-upgrade", "helm.sh/hook-delete-policy": "hook-succeeded"}
+    pod = {"restartPolicy": "Never", "containers": [{"name": "hook", "image": "none"}]}
+    metadata = {"name": HOOK_JOB, "namespace": "kube-system", "annotations": annotations}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": {"spec": pod}}}
 
 
 class _QuietHandler(SimpleHTTPRequestHandler):

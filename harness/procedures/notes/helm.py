@@ -24,24 +24,48 @@ _PURPOSE = (
     "Without it, a rollback restores the list of Helm's last revision, as a failed --atomic upgrade does. "
     "If Helm reports a conflict, the list does not match the cluster, so do not force the upgrade"
 )
+_RESULT = (
+    "the list is stored only if the Helm command prints STATUS: deployed. If the command fails, Helm's next upgrade "
+    "restores the old list, even if Helm shows the new values. Fix the cause, and rerun the command until it succeeds"
+)
+_HOOKS_RUN = (
+    "the Helm command runs the chart's hook, which ends OVN's compatibility mode, but fails while a node is down. "
+    "In that case, add --no-hooks, and run the command again without it once every node is Ready"
+)
+_HOOKS_PENDING = (
+    f"with chart {CHART_V2} before v1.15.5, the Helm command can start OVN's compatibility mode. "
+    "To end that mode, run the command again without --no-hooks once every node is Ready"
+)
 _POSTPONEMENT = "To postpone a restart, postpone the command, and do not upgrade or roll back the release until then"
 
 
 def describe_helm_upgrade(view: ClusterView, members: Sequence[str], planned: Sequence[steps.Step]) -> Iterator[str]:
     """Yield the notes for a cluster with ``members`` after the steps ``planned``. The last one is the command."""
     installed = find_installed_chart(view)
+    central = view.workload(CENTRAL)
+    is_set = central.sets_version_compatibility if central is not None else None
+    needs_hook = installed.may_start_compatibility_mode(is_set=is_set)
+    # Storing the list is more urgent, so the hook runs only if it is likely to be needed and can succeed.
+    runs_hooks = needs_hook and bool(installed.version) and all(node.ready for node in view.nodes)
     yield _PURPOSE
-    yield _describe_restarts(view, installed, members, planned)
+    yield _RESULT
+    if needs_hook:
+        yield _HOOKS_RUN if runs_hooks else _HOOKS_PENDING
+    yield _describe_restarts(view, installed, members, planned, is_set=is_set)
     yield _describe_source(installed)
-    yield f"{format_upgrade(installed, members)} {CONTEXT_OPTION}"
+    yield f"{format_upgrade(installed, members, runs_hooks=runs_hooks)} {CONTEXT_OPTION}"
 
 
 def _describe_restarts(
-    view: ClusterView, installed: InstalledChart, members: Sequence[str], planned: Sequence[steps.Step]
+    view: ClusterView,
+    installed: InstalledChart,
+    members: Sequence[str],
+    planned: Sequence[steps.Step],
+    *,
+    is_set: bool | None,
 ) -> str:
+    """Return the note about restarts. ``is_set`` is whether ovn-central has a value for OVN_VERSION_COMPATIBILITY."""
     restarts = []
-    central = view.workload(CENTRAL)
-    is_set = central.sets_version_compatibility if central is not None else None
     if installed.may_change_version_compatibility(is_set=is_set):
         is_certain = is_set is not None and bool(installed.chart and installed.version)
         cause = f"{'because' if is_certain else 'if'} the chart changes OVN_VERSION_COMPATIBILITY"

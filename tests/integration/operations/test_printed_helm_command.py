@@ -16,10 +16,19 @@ import pytest
 
 from harness import executors
 from harness.cluster import Versions
+from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube.api import FIELD_MANAGER
 from tests.support.helm import REAL_HELM
-from tests.support.helm_charts import CHART_V1, CHART_V1_12, CHART_V2, TLS_SECRET, serve_repository, write_chart
+from tests.support.helm_charts import (
+    CHART_V1,
+    CHART_V1_12,
+    CHART_V2,
+    HOOK_JOB,
+    TLS_SECRET,
+    serve_repository,
+    write_chart,
+)
 from tests.support.lab import real_kubernetes
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import Operators
@@ -30,9 +39,11 @@ pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
 HELM_3, HELM_4 = REAL_HELM
 RELEASE, RELEASE_NAMESPACE = "overlay", "default"
 WORKLOADS = "/apis/apps/v1/namespaces/kube-system"
+JOBS = "/apis/batch/v1/namespaces/kube-system/jobs"
 RESOURCES = {"Deployment": "deployments", "DaemonSet": "daemonsets"}
 PATCH_METHODS = {"patch_namespaced_deployment": "Deployment", "patch_namespaced_daemon_set": "DaemonSet"}
 _, OLD, _, NEW = names_of(4)
+DEPLOYED = "STATUS: deployed"
 REPLACE, ADD, REMOVE = ("replace", OLD, "--with", NEW), ("add", NEW), ("remove", OLD)
 
 
@@ -126,7 +137,8 @@ class Release:
 
     def fail_atomic_upgrade(self, client: str, members: str = "") -> None:
         revisions = len(json.loads(self.run(client, f"helm history {RELEASE} {self.options} -o json")))
-        output = self.run(client, f"{self.upgrade} --reuse-values {members} --atomic --timeout 1s", is_success=False)
+        options = "--no-hooks --atomic --timeout 1s"
+        output = self.run(client, f"{self.upgrade} --reuse-values {members} {options}", is_success=False)
         history = json.loads(self.run(client, f"helm history {RELEASE} {self.options} -o json"))
         # The rollback times out too, after it has changed the objects.
         assert [revision["revision"] for revision in history[-2:]] == [revisions + 1, revisions + 2], output
@@ -181,7 +193,7 @@ def test_printed_command_stores_only_members_and_survives_rollback(
     assert read_variable(specs["ovn-central"], "NODE_IPS") == ",".join(members)
     assert read_variable(specs["ovn-central"], "ENABLE_SSL") == "true"
 
-    release.run(client, command)
+    assert DEPLOYED in release.run(client, command)
     values[chart.members_key] = list(members) if chart is CHART_V2 else ",".join(members)
     if chart.has_replica_count:
         values["replicaCount"] = len(members)
@@ -206,6 +218,29 @@ def test_printed_command_restarts_deferred_daemonset_and_says_so(release, client
     assert [name for name in before if before[name] != after[name]] == ["ovs-ovn"]
     assert read_variable(after["ovs-ovn"], "OVN_DB_IPS") == ",".join(release.lab.view().node_ips)
     assert re.search(r"(?m)^next: .*restarts.* ovs-ovn", release.output)
+
+
+@pytest.mark.parametrize("client", REAL_HELM)
+def test_printed_command_stores_list_while_hook_cannot_finish(release, client):
+    release.install(CHART_V2, client)
+    assert release.lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
+    release.lab.sleep(120)
+    command = release.apply(*REPLACE)
+    assert DEPLOYED in release.output
+    old, new = ",".join(release.installed), ",".join(release.lab.view().node_ips)
+
+    def render_next_upgrade() -> str:
+        return release.run(client, f"{release.upgrade} --reuse-values --dry-run=client")
+
+    release.stack.callback(release.server.request, "DELETE", f"{JOBS}/{HOOK_JOB}?propagationPolicy=Background")
+    assert DEPLOYED not in release.run(client, command.replace("--no-hooks", "--timeout 1s"), is_success=False)
+    assert ",".join(release.read_values(client)["masterNodes"]) == new, "the values do not show the failure"
+    assert old in render_next_upgrade()
+
+    assert [job["metadata"]["name"] for job in release.server.get(JOBS)["items"]] == [HOOK_JOB]
+    assert DEPLOYED in release.run(client, command)
+    rendered = render_next_upgrade()
+    assert (new in rendered, old in rendered) == (True, False)
 
 
 def test_failed_atomic_upgrade_restores_old_members_without_printed_command(release):

@@ -68,7 +68,7 @@ def test_command_names_installed_release(release, annotation, chart, version, as
     values = [word for assignment in assignments for word in ("--set", assignment)]
     assert run_command(command, CONTEXT="east") == [
         *("upgrade", "overlay", f"kubeovn/{chart}", "-n", "releases", "--version", version, "--reuse-values"),
-        *(*values, "--kube-context", "east"),
+        *("--no-hooks", *values, "--kube-context", "east"),
     ]
 
 
@@ -104,6 +104,27 @@ def test_invalid_annotations_are_unknown(text):
 def test_notes_name_restart_if_chart_changes_version_compatibility(release, chart, is_set, is_named):
     notes = list_notes(create_view(release, chart=chart, sets_version_compatibility=is_set))
     assert any("OVN_VERSION_COMPATIBILITY" in note for note in notes) == is_named
+
+
+@pytest.mark.parametrize(
+    ("release", "chart", "is_set", "is_node_down", "runs_hooks", "has_second_run"),
+    [
+        ("v1.15.4", "v2", False, False, True, True),
+        ("v1.15.4", "v2", False, True, False, True),
+        ("v1.15.4", "v2", True, False, False, False),
+        ("v1.15.5", "v2", False, False, False, False),
+        ("v1.14.20", "kube-ovn-v1.14.20", False, False, False, False),
+        ("", "", None, False, False, True),
+    ],
+)
+def test_command_runs_hooks_only_if_they_must_and_can_end_compatibility_mode(
+    release, chart, is_set, is_node_down, runs_hooks, has_second_run
+):
+    view = create_view(release, chart=chart, sets_version_compatibility=is_set)
+    worker = replace(view.node(D), name="worker", address="172.18.0.99", ready=not is_node_down)
+    *notes, command = list_notes(replace(view, nodes=(*view.nodes, worker)))
+    assert ("--no-hooks" not in command) == runs_hooks
+    assert any("--no-hooks" in note for note in notes) == has_second_run
 
 
 @pytest.mark.parametrize("is_deferred", [True, False])

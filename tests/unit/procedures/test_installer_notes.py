@@ -164,7 +164,7 @@ def test_script_prints_usable_helm_option_only_after_last_step(is_finished):
     setup = f"{say}; note() {{ :; }}; unpin_cluster() {{ :; }}; next={len(plan.steps) + is_finished}\n"
     ending = script[script.rindex('[ "$next" -le') :]
     printed = subprocess.run(["sh", "-c", setup + ending], capture_output=True, text=True, check=True).stderr
-    assert (rf"--reuse-values --set 'MASTER_NODES={IP_B}\,{IP_C}'" in printed) == is_finished
+    assert (rf"--no-hooks --set 'MASTER_NODES={IP_B}\,{IP_C}'" in printed) == is_finished
     assert (LINK in printed) == is_finished
 
 

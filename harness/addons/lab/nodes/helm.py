@@ -17,12 +17,16 @@ from harness.addons.lab.protocols import LabCluster, Sleep
 from harness.addons.lab.shell.interpreter import ProgramCall, Unknown
 from harness.cluster import CENTRAL, ClusterView, kube_objects
 from harness.cluster.addresses import join_list
+from harness.cluster.helm_upgrade import CHART_V1, CHART_V2
 from harness.cluster.other_containers import ADDRESS_VARIABLES
 from harness.procedures.steps import UpgradeChart
 
 START = "--continue=start"
 WAIT, ROLL_BACK, WAIT_FOR_ROLLBACK = "--continue=wait", "--continue=rollback", "--continue=wait-for-rollback"
 """The last argument with which ``programs/helm`` requests each part of an upgrade."""
+_DEPLOYED = "STATUS: deployed"
+"""The line with which Helm confirms that it has stored the revision."""
+_LIST = "list --all-namespaces"
 
 _NO_FIELD_CONFLICT = Assumption("assumes that Helm 4 finds no conflict with manual changes", "no Helm 4 conflict")
 _SERVER_SIDE_RELEASE = Assumption(
@@ -38,7 +42,7 @@ def is_read_only_request(description: str) -> bool:
     if (match := re.fullmatch(r"exec in \S+: helm (.*)", description, re.DOTALL)) is None:
         return False
     try:
-        return match[1] in (WAIT, WAIT_FOR_ROLLBACK) or parse_helm_command(match[1].split()).is_read_only
+        return match[1] in (WAIT, WAIT_FOR_ROLLBACK, _LIST) or parse_helm_command(match[1].split()).is_read_only
     except HelmError:
         return False
 
@@ -60,14 +64,17 @@ class HelmRelease:
         # The revision that a rollback restores does not include later changes with kubectl or ovnswap.
         self._stored_addresses = cluster.spec.addresses()[: cluster.spec.members]
         self._stored_compatibility = cluster.spec.version_compatibility
+        self._revision, self._status = 1, "deployed"
         self._started: tuple[ChartUpgrade, tuple[str, ...]] | None = None
         """The upgrade that is in progress, and the addresses that it has set."""
 
     async def run_helm(self, call: ProgramCall) -> int:
-        """Run one part of an upgrade for ``programs/helm``, and print the argument for the next part, if any.
+        """Run one part of an upgrade for ``programs/helm``, and print the argument for the next part, or the result.
 
         A command such as ``ssh NODE helm upgrade`` runs all parts. It has no files, and its input may be a terminal.
         """
+        if call.words == _LIST.split():
+            return call.write_lines(self._format_list())
         try:
             if call.words[-1:] == [START]:
                 part = self._start(call, call.words[:-1], _unpack_files(await call.streams.read()))
@@ -75,7 +82,7 @@ class HelmRelease:
                 part = await self._continue(call.words[0])
             else:
                 part = self._start(call, call.words, {})
-                while part:
+                while part in (WAIT, ROLL_BACK, WAIT_FOR_ROLLBACK):
                     part = await self._continue(part)
         except _UpgradeFailed as error:
             call.streams.err(f"Error: UPGRADE FAILED: {error}\n".encode())
@@ -86,8 +93,23 @@ class HelmRelease:
             raise Unknown(str(error)) from None
         return call.write_lines([part] if part else [])
 
+    def _format_list(self) -> list[str]:
+        """Return the table of ``helm list``. The lab does not record the time of a revision."""
+        spec = self._cluster.spec
+        version, chart = spec.versions.kube_ovn, CHART_V2 if spec.chart_v2 else CHART_V1
+        fields = {
+            "NAME": "kube-ovn",
+            "NAMESPACE": spec.namespace,
+            "REVISION": str(self._revision),
+            "UPDATED": "1970-01-01 00:00:00 +0000 UTC",
+            "STATUS": self._status,
+            "CHART": f"{chart}-{version}",
+            "APP VERSION": version.removeprefix("v"),
+        }
+        return ["\t".join(fields), "\t".join(fields.values())]
+
     def _start(self, call: ProgramCall, arguments: Sequence[str], files: Mapping[str, bytes]) -> str:
-        """Rewrite the address lists, the replica count and OVN_VERSION_COMPATIBILITY, and return the next part or "".
+        """Rewrite the address lists, the replica count and OVN_VERSION_COMPATIBILITY. Return the next part or result.
 
         Any other change is recorded as unsupported.
         """
@@ -105,12 +127,13 @@ class HelmRelease:
         if change := change or upgrade.describe_unsafe_rollback(addresses, self._stored_addresses):
             call.shell.record_unsupported(change)
         self.assumptions = tuple(dict.fromkeys((*self.assumptions, *self._list_assumptions(upgrade, view, addresses))))
+        self._revision, self._status = self._revision + 1, "failed"
         step.act(self._cluster, view)
         if self._empties_compatibility(upgrade):
             self._set_compatibility("")
         if upgrade.wait.strategy is Strategy.NONE:
             self._store_revision(upgrade, addresses)
-            return ""
+            return _DEPLOYED
         self._started = upgrade, addresses
         return WAIT
 
@@ -151,11 +174,12 @@ class HelmRelease:
 
     def _store_revision(self, upgrade: ChartUpgrade, addresses: tuple[str, ...]) -> None:
         self._last_upgrade, self._stored_addresses = upgrade, addresses
+        self._status = "deployed"
         if self._empties_compatibility(upgrade):
             self._stored_compatibility = ""
 
     async def _continue(self, part: str) -> str:
-        """Run ``part`` of the upgrade that is in progress, and return the next part or ""."""
+        """Run ``part`` of the upgrade that is in progress, and return the next part or the result."""
         if self._started is None:
             raise Unknown(f"helm {part}: not supported by the lab")
         upgrade, addresses = self._started
@@ -166,11 +190,12 @@ class HelmRelease:
             return WAIT_FOR_ROLLBACK
         is_ready = await self._wait_until_ready(upgrade.wait)
         if part == WAIT_FOR_ROLLBACK:
+            self._revision, self._status = self._revision + 1, "deployed" if is_ready else "failed"
             result = "has been rolled back" if is_ready else "its rollback has timed out too"
             raise _UpgradeFailed(f"the release timed out, and {result}")
         if is_ready:
             self._store_revision(upgrade, addresses)
-            return ""
+            return _DEPLOYED
         if upgrade.wait.rolls_back:
             return ROLL_BACK
         raise _UpgradeFailed(f"context deadline exceeded (--timeout {upgrade.wait.timeout:g}s)")
