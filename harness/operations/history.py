@@ -110,8 +110,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
     record = run_record.unfinished(runs)
     if record is None:
         return None
-    # An exported script holds no lock, so ovnswap cannot tell whether it is still running or was killed.
-    if record.command == SCRIPT_COMMAND and record.state == RUNNING:
+    if _is_script_running(record):
         step = record.step.partition("/")[0]
         alternative = f"or, if the script was killed:  {SCRIPT_COMMAND} {step}"
         return IncompleteChange(
@@ -250,6 +249,8 @@ def _select_run(work: LockedCluster, latest: Sequence[RunRecord]) -> RunRecord:
     if (record := run_record.unfinished(runs)) is not None:
         view = with_backups(work.executor.view(), runs)
         if classify_without_plan(record, view) is RunState.REVERSED:
+            if _is_script_running(record):  # The script stops once its record is closed.
+                work.lock.save_record(replace(record, state=ABORTED, ended=run_record.utc_now()))
             raise _report_closed_run(record, "was rolled back", why=RunState.REVERSED.value)
         # The latest run needs no plan here. Planning can start helper pods, which would delay an urgent resume.
         if record in latest or classify_run(record, view, work.executor.files) is RunState.OPEN:
@@ -257,6 +258,11 @@ def _select_run(work: LockedCluster, latest: Sequence[RunRecord]) -> RunRecord:
     if runs and (runs[-1].state, runs[-1].effect) == (ABORTED, NO_EFFECT):
         raise _report_closed_run(runs[-1], "is closed", why="it ended before its first change")
     raise NothingToDo("no unfinished run found on this cluster", todo="ovnswap status")
+
+
+def _is_script_running(record: RunRecord) -> bool:
+    """Check whether ``record`` may be a live script's. A script holds no lock, so a killed one also counts."""
+    return record.command == SCRIPT_COMMAND and record.state == RUNNING
 
 
 def _report_closed_run(record: RunRecord, result: str, *, why: str) -> RunClosed:
@@ -277,7 +283,7 @@ def read_current_runs(executor: KubernetesExecutor) -> tuple[RunRecord, ...]:
     record = run_record.unfinished(runs)
     if record is None or (holder is not None and holder.is_active and holder.run_id == record.run_id):
         return runs
-    if record.command == SCRIPT_COMMAND and record.state == RUNNING:
+    if _is_script_running(record):
         return runs
     try:
         state = classify_run(record, with_backups(executor.view(), runs), executor.files)

@@ -1,6 +1,13 @@
 # Print messages, run kubectl and poll for a condition.
 
-k() { kubectl -n "$ns" "$@" </dev/null; }
+# k ARGUMENTS...: run kubectl. Only a query may run after a takeover.
+k() {
+  case $* in
+    'get '* | 'auth '* | *' cluster/status '* | *' ovn-northd status') ;;
+    *) require_own_run || return ;;
+  esac
+  kubectl -n "$ns" "$@" </dev/null
+}
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -34,6 +41,7 @@ until_so() (
 '
   shift 2
   while why=$("$@"); code=$?; [ "$code$why" != 0 ]; do
+    ! is_taken_over || exit 1
     why=${why%%"$end"*}
     why=${why:-"$1 failed"}
     [ "$code" != 4 ] || fail "$why"
@@ -61,5 +69,6 @@ unless() (
   while [ "$1" != -- ]; do check="$check $1"; shift; done
   shift
   # shellcheck disable=SC2086 # Split the check into a command and arguments.
-  until_so 180 'the precondition of this step' $check && "$@"
+  until_so 180 'the precondition of this step' $check &&
+    require_own_run && "$@"
 )

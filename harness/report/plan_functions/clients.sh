@@ -32,10 +32,10 @@ stale() (
 
 wait_clients() { until_so 600 "$1" stale "deployment/$1"; }
 
-# await_surge DAEMONSET: wait until Kubernetes has replaced the pods on Ready
-# nodes. That can take hours, so the timeout restarts with each replaced pod.
+# await_daemonset DAEMONSET: wait until Kubernetes has replaced the pods on
+# Ready nodes. That can take hours, so each replaced pod restarts the timeout.
 # Listing the pods is expensive, so poll less often while many are outdated.
-await_surge() (
+await_daemonset() (
   left=900 count=0 pause=3
   while [ "$left" -gt 0 ]; do
     if outdated=$(stale "daemonset/$1" old); then
@@ -46,6 +46,7 @@ await_surge() (
       pause=$((count * 3))
       [ "$pause" -le 300 ] || pause=300
     fi
+    ! is_taken_over || exit 1
     sleep "$pause"
     left=$((left - pause))
   done
@@ -66,9 +67,9 @@ restart_agents() (
   [ -z "$down" ] || say "  Skipping nodes that are NotReady: $down"
   case $how in
     RollingUpdate/[1-9]*)
-      await_surge "$1" && until_so 300 "$1" stale "daemonset/$1"
+      await_daemonset "$1" && until_so 300 "$1" stale "daemonset/$1"
       exit ;;
-    RollingUpdate*) [ -n "$down" ] || k rollout status "daemonset/$1" || exit ;;
+    RollingUpdate*) [ -n "$down" ] || await_daemonset "$1" || exit ;;
   esac
   before='' repeats=0
   while outdated=$(stale "daemonset/$1" old) || fail "$outdated"

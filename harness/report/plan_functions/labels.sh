@@ -29,5 +29,6 @@ edit_label() (
   esac
   edit=$1 node=$2
   shift 2
+  require_own_run || exit
   kubectl label --overwrite node "$node" "$edit" && labelled "$@"
 )

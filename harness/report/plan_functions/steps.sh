@@ -3,6 +3,7 @@
 # person TEXT: print TEXT and wait until the operator enters go. Discard any
 # input that was pasted earlier, so that it is not taken as the confirmation.
 person() (
+  require_own_run || exit 1
   say "$1"
   tty=$(stty -g </dev/tty) || fail 'confirmation requires a terminal'
   stty -icanon min 0 time 3 </dev/tty
@@ -35,7 +36,7 @@ step() {
   shift 2
   say "step $next: $title"
   verify_cluster && { [ -z "$changes" ] || { check_lock && recheck; }; } &&
-    { note running; pinned "$@"; } &&
+    note running && pinned "$@" &&
     next=$((next + 1)) && return 0
   stopped $?
   case $- in *i*) return 1 ;; esac
@@ -54,6 +55,12 @@ recheck() {
 # means that a new plan is required.
 stopped() {
   is_checked=''
+  # The other command is now responsible for the cluster and for the record.
+  if is_taken_over; then
+    say "STOPPED at step $next, because another command has aborted or taken" \
+      'over this run. Do not continue this script. Run ovnswap status.'
+    return 0
+  fi
   # An outdated script that has changed nothing must not touch the cluster.
   if [ "$1" != 3 ] || [ -z "$members_check" ] || [ -n "$has_passed" ]; then
     [ -z "$on_stop" ] || "$on_stop"
@@ -91,9 +98,44 @@ denied_requests() (
     "apply ovnswap's ci/rbac.yaml, and bind its roles to your user"
 )
 
-# note STATE: record the progress, and warn the first time that this fails.
+# check_record: read this run's record. Exit with code 4 after a takeover, which
+# means that ovnswap has changed the state, or that a later script has started.
+# The script holds no lock, so only the record shows an abort or a rollback.
+check_record() (
+  [ -n "$noted" ] && [ -n "$ovnswap_kubeconfig" ] || exit 0
+  export KUBECONFIG="$ovnswap_kubeconfig"
+  path="{.metadata.annotations['ovnswap/runs']}"
+  runs=$(k get lease ovnswap --ignore-not-found -o "jsonpath=$path") || exit 1
+  runs=$(printf '%s\n' "$runs" | sed -n "s/.*{\"run_id\":\"$run\"//p")
+  case $runs in *'{"run_id":'*'"command":"sh plan.sh"'*) exit 4 ;; esac
+  case ${runs%%'{"run_id":'*} in
+    '' | *"\"state\":\"$noted\""* | *'"state":"running"'*) ;;
+    *) exit 4 ;;
+  esac
+)
+
+is_taken_over() { check_record 2>/dev/null; [ "$?" = 4 ]; }
+
+# require_own_run: fail after a takeover, or if the record cannot be read.
+require_own_run() (
+  for delay in 1 2 3 0; do
+    check_record && exit 0
+    [ "$?" != 4 ] || exit 1
+    sleep "$delay"
+  done
+  fail 'cannot verify that this run is still open (failed to read the Lease' \
+    'ovnswap) -> check the connection to the API server'
+)
+
+# note STATE: record the progress, and warn the first time that this is denied.
+# Fail after a takeover, so that the record stays closed.
 note() {
-  record_progress "$1" || [ -n "$is_unrecorded" ] || {
+  if record_progress "$1"; then
+    [ -z "$changes" ] || noted=$1
+    return 0
+  fi
+  require_own_run || return
+  [ -n "$is_unrecorded" ] || {
     is_unrecorded=yes
     warn 'failed to record the progress on the Lease ovnswap, so ovnswap' \
       'status, resume and abort may not know this run -> check that you can' \
@@ -131,6 +173,7 @@ phase() {
     changes=yes is_checked=''
     return 0
   fi
+  ! is_taken_over || stopped 1
   case $- in *i*) return 1 ;; esac
   exit 1
 }

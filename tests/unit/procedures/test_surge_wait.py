@@ -65,11 +65,11 @@ def test_stalled_rollout_suggests_deletion_only_of_ready_pod_on_notready_node(is
 @pytest.mark.parametrize(("stuck_pods", "code"), [pytest.param(0, 0, marks=pytest.mark.slow), (1990, 1)])
 def test_script_waits_for_2000_nodes_unless_rollout_stalls(stuck_pods, code):
     """The stubs replace one pod every 30 s of virtual time."""
-    script = f"""{required_functions(["await_surge"])}
+    script = f"""{required_functions(["await_daemonset"])}
 now=0
 sleep() {{ now=$((now + $1)); echo "$now"; }}
 stale() {{ n=$(({NODES} - now / 30)); seq "$((n > {stuck_pods} ? n : {stuck_pods}))"; }}
-await_surge ovs-ovn"""
+await_daemonset ovs-ovn"""
     result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
     polls = [int(line) for line in result.stdout.split()]
     assert result.returncode == code
