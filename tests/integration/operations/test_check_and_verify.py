@@ -151,7 +151,7 @@ def test_verify_passes_after_run_and_fails_after_external_change(operators: Oper
 
 
 def test_verify_suggests_only_resume_for_unfinished_run(operators: Operators) -> None:
-    assert operators.type("apply", *REPLACE, "--yes", "--until", "roll pod 1 of").exit_code == ExitCode.STOPPED_SAFE
+    assert operators.type("apply", *REPLACE, "--yes", "--until", "from sb").exit_code == ExitCode.STOPPED_SAFE
     result = operators.type("verify")
     assert result.exit_code == ExitCode.FAILED
     output = " ".join(result.stdout.split())

@@ -21,7 +21,7 @@ from tests.support.step_lookup import titles_of
 
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE)
-LISTED, FROM_NB, FROM_SB = "set NODE_IPS of ovn-central", "remove 172.18.0.4 from nb", "remove 172.18.0.4 from sb"
+LABELED, FROM_NB, FROM_SB = f"label {SPARE}", "remove 172.18.0.4 from nb", "remove 172.18.0.4 from sb"
 
 
 @pytest.fixture(autouse=True)
@@ -39,19 +39,19 @@ def _default_signal_handlers():
         signal.signal(number, handler)
 
 
-def titles() -> list[str]:
-    return titles_of(*REPLACE[1:], *SIM)
+def titles(*options: str) -> list[str]:
+    return titles_of(*REPLACE[1:], *SIM, *options)
 
 
-def stopped_after(text: str) -> str:
+def stopped_after(text: str, *options: str) -> str:
     """Return the title of the step whose number appears first in ``text``."""
     match = re.search(r"\bstep (\d+)", text)
     assert match is not None, text
-    return titles()[int(match[1]) - 1]
+    return titles(*options)[int(match[1]) - 1]
 
 
 @pytest.mark.parametrize("by_number", [True, False])
-@pytest.mark.parametrize(("until", "after"), [(LISTED, LISTED), (FROM_NB, FROM_SB)])
+@pytest.mark.parametrize(("until", "after"), [(LABELED, LABELED), (FROM_NB, FROM_SB)])
 def test_until_option_stops_at_first_safe_point_at_or_after_given_step(until: str, after: str, by_number: bool) -> None:
     """The point between the two kicks is not safe, because the node is a member of only one database."""
     result = ovnswap(*REPLACE, *SIM, "--until", str(titles().index(until) + 1) if by_number else until)
@@ -63,8 +63,9 @@ def test_until_option_stops_at_first_safe_point_at_or_after_given_step(until: st
 
 def test_run_does_not_stop_while_old_and_new_node_could_each_lead_one_database(operators: Operators) -> None:
     """With split leadership, ovn-northd could not copy changes from nb to sb until the run is resumed."""
-    assert stopped_after(error_message(ovnswap(*REPLACE, *SIM, "--until", "roll pod 1 of"))) == FROM_SB
-    operators.killed_at("confirm NODE_IPS", *REPLACE, "--yes")
+    order = "--fewest-restarts"  # In the default order, every pod lists both nodes.
+    assert stopped_after(error_message(ovnswap(*REPLACE, *SIM, order, "--until", "roll pod 1 of")), order) == FROM_SB
+    operators.killed_at("confirm NODE_IPS", *REPLACE, order, "--yes")
     assert operators.type("abort", "--yes").exit_code == ExitCode.OK
     assert "172.18.0.4" not in health.all_member_hosts(operators.lab.view())
 
