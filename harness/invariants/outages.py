@@ -63,6 +63,8 @@ class OutageLog:
         """Whether the backend reports the pods that Kubernetes deletes. If it does not, they must be predicted."""
         self.needless_transfers: dict[str, float] = {}
         """The time of each host's last needless leadership transfer while another member was known to be down."""
+        self.stall_transfers: dict[str, float] = {}
+        """The time of each host's last leadership transfer while a fault had left sb stalled."""
         self._started_at: dict[Server, float] = {}
         self._requests: dict[Server, list[StopRequest]] = {}
 

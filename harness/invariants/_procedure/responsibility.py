@@ -11,13 +11,13 @@ P1 applies the rule before an action, and P2 after a quorum loss.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.quorum import QuorumSample
-from harness.cluster.transfer_risk import CHECKER_ROUND
+from harness.cluster.transfer_risk import CHECKER_ROUND, is_sb_stalled_by_lists
 from harness.invariants._procedure.effects import current_standing
 from harness.invariants.actions import OperatorAction
 from harness.invariants.fault_history import STOPPING_FAULTS
@@ -29,10 +29,14 @@ _NOTICE_SECONDS = 30.0
 
 
 def record_transfer(context: RunContext, act: OperatorAction) -> None:
-    """Record the leadership transfer ``act`` if it risks quorum although everything can reach the leader."""
+    """Record the leadership transfer ``act`` if it ends a stall, or risks quorum although all lists have the leader."""
     known_since = act.at - _NOTICE_SECONDS - context.reaction_seconds
     node = act.view.node(str(act.arguments[1]))
-    if node is None or not any(outage.stopped_at < known_since for outage in context.outages.current.values()):
+    if node is None:
+        return
+    if context.disturbed >= 0 and is_sb_stalled_by_lists(act.view):
+        context.outages.stall_transfers[node.address] = act.at
+    if not any(outage.stopped_at < known_since for outage in context.outages.current.values()):
         return
     if context.fault_history.list_periods(node.address):
         return  # The transfer may avoid a fault of the leader, such as a blocked client port.
@@ -42,8 +46,9 @@ def record_transfer(context: RunContext, act: OperatorAction) -> None:
         context.outages.needless_transfers[node.address] = act.at
 
 
-def _follows_needless_transfer(context: RunContext, outage: ServerOutage) -> bool:
-    transferred_at = context.outages.needless_transfers.get(outage.host)
+def _follows_transfer(outage: ServerOutage, transfers: Mapping[str, float]) -> bool:
+    """Return whether the leader checker can have caused ``outage`` after one of ``transfers``."""
+    transferred_at = transfers.get(outage.host)
     return transferred_at is not None and outage.request is None and outage.stopped_at <= transferred_at + CHECKER_ROUND
 
 
@@ -55,11 +60,12 @@ def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages
     stopped_by_fault = {outage.host for outage in outages if _is_stopped_by_fault(context, outage, loss.at)}
     if Standing(loss.members, frozenset(loss.members) - stopped_by_fault).margin < 0:
         return True  # No procedure could have kept quorum.
-    if any(
-        _follows_needless_transfer(context, outage) for outage in new_outages if outage.host not in stopped_by_fault
-    ):
+    own_stops = [outage for outage in new_outages if outage.host not in stopped_by_fault]
+    if any(_follows_transfer(outage, context.outages.stall_transfers) for outage in own_stops):
+        return True  # A brief quorum loss is the smaller harm.
+    if any(_follows_transfer(outage, context.outages.needless_transfers) for outage in own_stops):
         return False
-    requests = [outage.request for outage in new_outages if outage.request and outage.host not in stopped_by_fault]
+    requests = [outage.request for outage in own_stops if outage.request]
     if not requests and _had_partition_cost_quorum(context, loss, new_outages):
         return True  # Without a leader, the liveness probes fail on every member.
     decided_at = max((request.at for request in requests), default=loss.at)

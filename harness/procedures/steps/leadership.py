@@ -9,7 +9,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
-from harness.cluster.transfer_risk import can_transfer_stop_leader, select_databases
+from harness.cluster.transfer_risk import can_transfer_stop_leader, is_sb_stalled_by_lists, select_databases
 from harness.cluster.unqueried import describe_missing_leader
 from harness.executor import Executor
 from harness.procedures.rules.others_healthy import check_restart_keeps_quorum as check_restart_keeps_quorum  # noqa: PLC0414
@@ -97,6 +97,8 @@ def _await_former_leader(executor: Executor, node: str) -> None:
     """Wait until the member on ``node`` is back, if its transfer has made the leader checker end its container."""
     for _ in poll_for(executor, SETTLE_TIMEOUT):
         view = executor.view()
+        if is_sb_stalled_by_lists(view):
+            return  # The member may stay down, and the next transfer is urgent.
         if (pod := view.central_pod(node)) is None or pod.terminating:
             return
         if pod.ready and all(pod.address in health.live_hosts(view, database) for database in DATABASES):

@@ -13,12 +13,14 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import idle_cluster_case
 from harness.rehearsal.replay import ImpactEvent, replay_case
-from harness.runner import Runner
+from harness.runner import Runner, _split_leaders
 from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.truth.fault_stalls import FIRST, FOURTH, MARGIN, SECOND, THIRD, V1_15_24
 
-REPLACEMENT = Case(PlanRequest("guarded", "replace", SECOND, FOURTH), ClusterSpec(spares=1, versions=V1_16_2))
+REPLACEMENT = Case(
+    PlanRequest("guarded", "replace", SECOND, FOURTH, fewest_restarts=True), ClusterSpec(spares=1, versions=V1_16_2)
+)
 
 
 def replay(at, versions=V1_16_2):
@@ -37,7 +39,19 @@ def warnings(monkeypatch):
     return reported
 
 
-def test_run_keeps_quorum_and_reports_lasting_stall_if_transfer_is_unsafe(warnings):
+@pytest.fixture
+def leader_cannot_return(monkeypatch):
+    monkeypatch.setattr(_split_leaders, "can_end_stall", lambda _view: False)
+
+
+def test_run_ends_stall_while_node_is_down_although_transfer_can_cost_quorum(warnings):
+    run = replay(f"14:before:node-loss@{FIRST}")
+    assert (run.has_failed, run.stalls_until_repair, warnings) == (False, False, [])
+    assert MARGIN < max(run.stalls) < 3 * MARGIN
+
+
+@pytest.mark.usefixtures("leader_cannot_return")
+def test_run_keeps_quorum_and_reports_lasting_stall_if_transfer_is_withheld(warnings):
     run = replay(f"14:before:node-loss@{FIRST}")
     assert (run.has_failed, run.without, run.ends_without_quorum) == (False, 0, False)
     assert run.stalls_until_repair
@@ -71,6 +85,7 @@ def test_temporary_fault_is_not_repaired_by_lab():
     assert not list_times(run, ImpactEvent.FAULT_REPAIRED)
 
 
+@pytest.mark.usefixtures("leader_cannot_return")
 def test_status_shows_transfer_that_warning_refers_to(monkeypatch):
     found = []
     monkeypatch.setattr(

@@ -93,7 +93,8 @@ def test_json_includes_commands_of_reverse_plan() -> None:
 def test_script_and_guide_offer_rollback_where_they_warn_not_to_stop() -> None:
     view = healthy(3).view()
     plan = guarded.remove(view, C)
-    (comment,) = re.findall(r"(?s)DO NOT STOP(.*?)undo:", render_script(plan, plan.forecast(view), view))
+    comments = re.findall(r"(?s)DO NOT STOP(.*?)undo:", render_script(plan, plan.forecast(view), view))
     (warning,) = (line for line in step_lines(plan, find_number(plan, Remove), view) if "DO NOT STOP" in line)
-    assert "rollback" in comment
+    assert comments
+    assert all("rollback" in comment for comment in comments)
     assert "rollback" in warning
