@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 from dataclasses import dataclass, replace
+from typing import cast
 
-from harness.cluster import CENTRAL, ClusterView, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor, WaitTimeout
+from harness.executor import Executor, LabExecutor, WaitTimeout
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.mutations import apply_mutation
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ListPods, Sleep, Step
+from harness.rehearsal._leaders import place_leaders
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
 
@@ -52,6 +54,22 @@ class _PlainTransfer(Step):
     def act(self, executor: Executor, view: ClusterView) -> None:
         if (leader := view.leader(self.database)) is not None:
             transfer_for_setup(executor, self.database, leader[0])
+
+
+@dataclass(frozen=True)
+class _RecreatePod(Step):
+    """Re-create the pod on ``node``, and then make ``leader`` the leader of both databases."""
+
+    node: str
+    leader: str
+    heading = "re-create the pod on {0.node}"
+
+    def act(self, executor: Executor, view: ClusterView) -> None:
+        if (pod := view.central_pod(self.node)) is not None:
+            executor.delete_pod(pod.name)
+        executor.sleep(_RESTART_SECONDS)
+        place_leaders(cast(LabExecutor, executor), dict.fromkeys(DATABASES, self.leader))
+        executor.sleep(_SETTLE_SECONDS)
 
 
 @dataclass(frozen=True)
@@ -127,10 +145,21 @@ def create_case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> 
     return _create_case_after(_TransferNbLeader(), spec, fault, node)
 
 
+def create_case_with_newer_first_pod(spec: ClusterSpec, fault: str, leader: str) -> Case:
+    """Return a control run with a fault on the first member in NODE_IPS, whose pod is newer than the others.
+
+    If that member bootstraps a second cluster, the leader checker that polls first ends its own container. In a new
+    lab, that is always the second cluster's. Here it is the original cluster's, which then loses quorum.
+    """
+    first = spec.node_names()[0]
+    return _create_case_after(_RecreatePod(first, leader), spec, fault, first)
+
+
 def move_fault_into_transfer(idle: Case, database: Database) -> Case:
     """Return the control run ``idle`` with its fault just after the leader of ``database`` has stepped down."""
-    plan = replace(READ_ONLY_PLAN, steps=(_PlainTransfer(database), *READ_ONLY_PLAN.steps))
-    fault = replace(idle.hits[0], step=1, position=Position.DURING)
+    fault = replace(idle.hits[0], position=Position.DURING)
+    setup = (idle.wanted.given or READ_ONLY_PLAN).steps[: fault.step - 1]
+    plan = replace(READ_ONLY_PLAN, steps=(*setup, _PlainTransfer(database), *READ_ONLY_PLAN.steps))
     return replace(idle, wanted=replace(idle.wanted, given=plan), hits=(fault,))
 
 

@@ -24,7 +24,8 @@ one of these conditions:
 * Automation kicked a member during a replacement's kick, and causes each of the run's problems during a plain kick too.
 
 Under each condition, a run that ends without quorum is attributed to the fault only if its control run also ends
-without quorum.
+without quorum. If both runs have a second cluster of nb and sb, the idle cluster may instead lose quorum at any time
+(see :func:`_loses_quorum_like`).
 
 The idle cluster has as many members as the tested cluster had either before or after the procedure. The smaller size is
 used, unless more members than that were running at injection time. The idle cluster is never smaller than both sizes.
@@ -39,7 +40,7 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 
-from harness.cluster import Database
+from harness.cluster import DATABASES, Database
 from harness.cluster.faults import FAULT_PROPERTIES
 from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
@@ -51,6 +52,7 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout
 from harness.rehearsal import _control_cases, single_run
 from harness.rehearsal._control_cases import (
+    create_case_with_newer_first_pod,
     create_case_with_plain_joins,
     create_case_with_plain_kick,
     create_case_with_rows,
@@ -206,7 +208,7 @@ class Controls:
         if context.role == OUT:
             return True
         return not any(
-            control.ends_without_quorum and has_same_role(summary, context, control_context)
+            _loses_quorum_like(summary, control) and has_same_role(summary, context, control_context)
             for control_context, control in self._failed_control_runs(_idle_spec(summary.case, context), fault, context)
         )
 
@@ -274,6 +276,8 @@ def _list_idle_cases(spec: ClusterSpec, fault: str, transferred: Database | None
         idle_cluster_case(spec, fault, node, seed=seed, move_leader=moved)
         for (seed, moved), node in product(variants, spec.node_names())
     ]
+    if spec.members > 2:  # A smaller cluster would lose quorum during the setup.
+        cases += [create_case_with_newer_first_pod(spec, fault, leader) for leader in spec.node_names()[:2]]
     if transferred is not None:
         return [move_fault_into_transfer(case, transferred) for case in cases]
     if spec.version_compatibility and spec.members > 1:
@@ -391,9 +395,9 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     """Return whether the control run (the same fault on an idle cluster) fails like ``summary``, or worse.
 
     It must violate every property that the run violated, and one of its reasons must match the run's earliest one. If
-    the run ended without quorum, the control run must also end without quorum.
+    the run ended without quorum, the control run must lose quorum in the same way.
     """
-    if summary.ends_without_quorum and not control.ends_without_quorum:
+    if summary.ends_without_quorum and not _loses_quorum_like(summary, control):
         return False
     if summary.verdict is Verdict.UNSAFE and control.verdict is not Verdict.UNSAFE:
         return False
@@ -404,6 +408,28 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     # The reasons start with the worst damage, which can be a chance consequence of the earliest violation.
     first = min(summary.reasons, key=_find_time) if summary.verdict is Verdict.UNSAFE else summary.reasons[0]
     return any(_is_same_problem(first, reason) for reason in control.reasons)
+
+
+def _loses_quorum_like(summary: RunSummary, control: RunSummary) -> bool:
+    """Return whether ``control`` explains why the run in ``summary`` ended without quorum.
+
+    The leader checkers of two clusters keep ending each other's containers, so quorum comes and goes until a repair.
+    Whether such a run has quorum at its last instant is a matter of chance.
+    """
+    if control.ends_without_quorum:
+        return True
+    # If only one database is split, the other has a stale member, which can cost quorum for good.
+    if not all(_has_split_both_databases(run) for run in (summary, control)):
+        return False
+    # In any other control run, a procedure or an initial fault may have caused the quorum loss.
+    spec = control.case.spec
+    is_idle_and_healthy = control.case.wanted.verb == PlanVerb.LOOK and not (spec.down or faulty_nodes(spec))
+    return is_idle_and_healthy and control.lowest < 0
+
+
+def _has_split_both_databases(summary: RunSummary) -> bool:
+    split = {violation.database for violation in summary.violations if violation.invariant == "S15"}
+    return split.issuperset(DATABASES)
 
 
 def _loses_data_like(summary: RunSummary, control: RunSummary) -> bool:

@@ -18,7 +18,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.control_run import Controls
+from harness.rehearsal.control_run import Controls, idle_cluster_case
 from harness.rehearsal.faults.context import fault_context
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -135,3 +135,34 @@ def test_change_keeps_files_of_first_node_if_installer_restores_it_before_cleanu
     run = single_run.run(replace(case, hits=(PlannedFault(clear, Position.BEFORE, "reinstall"),)))
     assert run.ends[0] == "stopped"
     assert not run.has_failed, run.reasons
+
+
+@pytest.mark.slow
+def test_final_quorum_loss_with_second_cluster_is_exempt_only_if_idle_cluster_loses_quorum() -> None:
+    def run_without_quorum_loss(case: Case) -> RunSummary:
+        return replace(run_control(case), lowest=0, ends_without_quorum=False)
+
+    run = replace(wipe_first_member(_TransferNb(), Position.DURING, leader=SECOND), ends_without_quorum=True)
+    assert mentions(CONTROLS.attribution_reason(run), "wipe", "transfer", "idle")
+    assert not CONTROLS.has_unexplained_quorum_loss(run)
+    assert Controls(run_without_quorum_loss).attribute_failure(run).has_failed
+    assert Controls(run_without_quorum_loss).has_unexplained_quorum_loss(run)
+
+
+@pytest.mark.slow
+def test_final_quorum_loss_without_second_cluster_is_not_explained_by_temporary_loss() -> None:
+    def run_with_temporary_loss(case: Case) -> RunSummary:
+        return replace(run_control(case), lowest=-1, ends_without_quorum=False)
+
+    run = run_control(idle_cluster_case(replace(SPEC, spares=0), "wipe", THIRD))
+    assert Controls(run_with_temporary_loss).attribution_reason(run)
+    assert not Controls(run_with_temporary_loss).attribution_reason(replace(run, ends_without_quorum=True))
+
+
+@pytest.mark.slow
+def test_replacement_passes_if_first_member_is_wiped_during_transfer_before_kick() -> None:
+    case = Case(PlanRequest("guarded", "replace", FIRST, NEW), SPEC)
+    kick = next(number for number, step in enumerate(plan_of(case).steps, 1) if isinstance(step, steps.Remove))
+    run = single_run.run(replace(case, hits=(PlannedFault(kick, Position.DURING, "wipe", SECOND),)))
+    assert "S15" in violated_invariants(run)
+    assert mentions(CONTROLS.attribution_reason(run), "wipe", "transfer", "idle")
