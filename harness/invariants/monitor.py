@@ -86,6 +86,8 @@ class Monitor:
     def act(self, act: OperatorAction) -> None:
         """Pass a change to the properties before it is applied to the cluster."""
         self.context.at = act.at
+        if act.is_own and act.what != "move_leadership":
+            self.context.is_rollout_foreign = False
         for hook in self._action_hooks:
             hook(act)
 

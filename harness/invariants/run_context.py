@@ -116,6 +116,8 @@ class RunContext:
     """The time of the event that is being checked, in seconds on the executor's clock."""
     excused_until: float = -1.0
     """The time until which rollouts and exits of servers are attributed to another actor's interference."""
+    is_rollout_foreign: bool = field(default=False, kw_only=True)
+    """Whether another actor has started a rollout, and the procedure has since made no change except for transfers."""
     probes_fail_until: float = field(default=-1.0, kw_only=True)
     """The time until which the kubelet may restart any server, because probes failed during a fault's quorum loss."""
     outages: OutageLog = field(default_factory=OutageLog, kw_only=True)
@@ -175,6 +177,11 @@ class RunContext:
     def exempt_quorum_loss(self, at: float) -> None:
         """Attribute rollouts and exits to another actor for :data:`FAULT_GRACE_SECONDS` seconds after ``at``."""
         self.excused_until = max(self.excused_until, at + FAULT_GRACE_SECONDS)
+
+    def record_foreign_rollout(self, at: float) -> None:
+        """Attribute the rollout to another actor. A pod that is not Ready can delay it for any length of time."""
+        self.exempt_quorum_loss(at)
+        self.is_rollout_foreign = True
 
     def record_initial_state(self, view: ClusterView, repaired_files: NodeFiles | None = None) -> None:
         """Record the extra clusters and leaders that exist before the procedure starts.

@@ -551,7 +551,7 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.TEMPLATE:
                 if second_operator.change_template(self._lab):
                     self._context.disturbed = self._lab.now()  # The rollout restarts members, as a fault would.
-                    self._context.exempt_quorum_loss(self._lab.now())
+                    self._context.record_foreign_rollout(self._lab.now())
                 injected.changed = True
             case OperatorFault.HOLDS:
                 injected.changed = second_operator.set_rollout_paused(self._lab, paused=True)
@@ -608,7 +608,7 @@ class FaultInjector(ExecutorWrapper):
         injected.changed = action(self._lab)
         if injected.changed:
             # The revert starts an uncontrolled rollout, so do not blame the procedure for a quorum loss during it.
-            self._context.exempt_quorum_loss(self._lab.now())
+            self._context.record_foreign_rollout(self._lab.now())
 
     def _kick(self, injected: InjectedFault) -> None:
         # Exempt each kick immediately. If it costs quorum, the monitor learns of that before the next kick is sent.
