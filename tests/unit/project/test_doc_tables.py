@@ -51,7 +51,7 @@ def format_properties() -> str:
 
 
 def format_orders() -> str:
-    """Compare the cost of each guarded plan with the lowest cost of any sequence of commands."""
+    """Compare the costs of the default order and the order with the fewest restarts."""
     rows = []
     for members in range(1, 6):
         before, last, spare = (1 << members) - 1, 1 << members - 1, 1 << members
@@ -63,14 +63,19 @@ def format_orders() -> str:
             ("replace a dead node", before ^ last | spare, last),
         ):
             start = ModelState.from_members(before, members + 1)
-            guarded, best = (
-                find_best_order(OrderSearch(start, after, dead, guarded_commands_only=careful))
-                for careful in (True, False)
-            )
-            if guarded.steps:
-                costs = (f"{cost.without} / {cost.exposed} / {cost.restarts}" for cost in (guarded.cost, best.cost))
-                rows.append((str(members), change, *costs))
-    return format_table(("Members", "Change", "Guarded", "Best possible"), rows)
+            searches = [
+                OrderSearch(start, after, dead, guarded_commands_only=True, lists_first=lists_first)
+                for lists_first in (True, False)
+            ]
+            if find_best_order(searches[0]).steps:
+                rows.append((str(members), change, *map(format_order_cost, searches)))
+    return format_table(("Members", "Change", "Default", "`--fewest-restarts`"), rows)
+
+
+def format_order_cost(search: OrderSearch) -> str:
+    order = find_best_order(search)
+    mark = "" if all(search.is_every_voter_listed(step.state) for step in order.steps) else " \\*"
+    return f"{order.cost.without} / {order.cost.exposed} / {order.cost.restarts}{mark}"
 
 
 def format_safety_rules() -> str:
