@@ -179,3 +179,12 @@ def test_refused_command_does_not_pause_rollout_that_is_not_held(operators):
     operators.lab.sleep(90)
     assert operators.type(*REPLACE).exit_code == ExitCode.REFUSED
     assert not read_spec(operators.lab).get("paused")
+
+
+@pytest.mark.parametrize("hold", [1, 2])
+def test_resume_finishes_after_upgrade_during_pause(operators, hold):
+    kill_in_hold(operators, hold)
+    assert run_command(operators.lab, find_first_command(operators)).code == 0
+    apply_chart(operators.lab)
+    result = operators.type("resume", "--yes", "--no-write-probe")
+    assert result.exit_code == ExitCode.OK, result.output

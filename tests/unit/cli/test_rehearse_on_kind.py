@@ -158,7 +158,7 @@ def test_rehearse_restarts_pods_of_lab_in_same_order_as_prediction(newest: str, 
 
     substitute_kind(monkeypatch, prepare=restart_pod)
     change = ("replace", FIRST_NODE, "--with", "kube-ovn-control-plane4")
-    (case,) = read_cases(rehearse(*change, "--at", "20:tolerance=0:pause@kube-ovn-control-plane3", "-o", "json"))
+    (case,) = read_cases(rehearse(*change, "--at", "10:tolerance=0:pause@kube-ovn-control-plane3", "-o", "json"))
     for run in (case["predicted"], case["actual"]):
         assert any("nb lost quorum" in event["what"] for event in run["story"])
 

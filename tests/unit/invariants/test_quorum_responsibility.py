@@ -221,17 +221,17 @@ class DeleteAllPods(DeletePodsOn):
 
 
 def plan_operator_fault(name):
-    """Return the fault at a step at which it has an effect. At step 14, the new member has joined a paused rollout."""
+    """Return the fault at a step at which it has an effect. At step 17, the new member has joined a paused rollout."""
     # A fixed plan can only be repeated or started twice before the new member has joined.
     is_early = name in ("foreign-pause", "operator-dies", "lost-lock", "second-operator")
-    return PlannedFault(2 if is_early else 14, Position.BEFORE, name)
+    return PlannedFault(2 if is_early else 17, Position.BEFORE, name)
 
 
 @each_operator_fault
 def test_stopping_all_members_fails_after_operator_fault(name):
     with closing(create_cluster("sim", REPLACEMENT.spec)) as lab:
         plan = procedures.guarded.replace(lab.view(), C, D)
-    plan = replace(plan, steps=(*plan.steps[:13], steps.Sleep(2), DeleteAllPods(()), steps.Sleep(10), *plan.steps[13:]))
+    plan = replace(plan, steps=(*plan.steps[:16], steps.Sleep(2), DeleteAllPods(()), steps.Sleep(10), *plan.steps[16:]))
     request = replace(REPLACEMENT.wanted, given=plan)
     summary = single_run.run(replace(REPLACEMENT, wanted=request, hits=(plan_operator_fault(name),)))
     assert "P2" in {violation.invariant for violation in summary.violations}, summary.reasons

@@ -30,7 +30,9 @@ def select_guarded_moves(change: MembershipChange, state: ModelState, moves: lis
     allowed = [
         _forget_deletion_order(change, state, move)
         for move in moves
-        if _is_command_allowed(change, state, move.command) and _is_result_safe(change, state, move.state)
+        if _is_command_allowed(change, state, move.command)
+        and _is_result_safe(change, state, move.state)
+        and not _is_join_during_rollout(change, state, move)
     ]
     # A pod that was kicked from one database fails its liveness probe, and the kubelet then also stops its server of
     # the other database. The second kick therefore comes next, unless another rule blocks it.
@@ -69,6 +71,19 @@ def _is_result_safe(change: MembershipChange, before: ModelState, after: ModelSt
     if change.find_unlisted(after) != NO_NODES:
         return False  # Any voter can become the leader, and writes stall if a client does not list it.
     return not change.can_bootstrap_second_cluster(before, after)
+
+
+def _is_join_during_rollout(change: MembershipChange, before: ModelState, move: ModelStep) -> bool:
+    """Return whether a label or a replica starts the new node although the members could finish their rollout first.
+
+    Kubernetes chooses the order of the restarts, so a pod that is still outdated may be one that lacks the new node.
+    """
+    members = members_of_either(before)
+    if not change.lists_first or move.command.verb not in (CommandKind.LABEL, CommandKind.SCALE):
+        return False
+    can_restart = count_tolerated_failures(live=change.find_live(before), members=members) > 0
+    has_mixed_pods = len(set(before.pods) - {NO_POD}) > 1
+    return can_restart and has_mixed_pods and members_of_either(move.state) != members
 
 
 def _is_scheduling_ambiguous(before: ModelState, after: ModelState) -> bool:

@@ -29,7 +29,7 @@ REQUESTS = {
     "remove": PlanRequest("guarded", "remove", OLD_NODE),
     "add": PlanRequest("guarded", "add", SPARE),
     "replace": PlanRequest("guarded", "replace", OLD_NODE, SPARE),
-    "replace one of four": PlanRequest("guarded", "replace", OLD_NODE, "kube-ovn-control-plane5"),
+    "replace one of four": PlanRequest("guarded", "replace", OLD_NODE, "kube-ovn-control-plane5", fewest_restarts=True),
 }
 
 
@@ -70,7 +70,7 @@ MISTAKES = [
     ("LABEL-OTHER", "remove", "other-node Unlabel"),
     ("LABEL-OTHER", "add", "other-node Label"),
     ("NEWCOMER-LATE", "add", "drop Label"),
-    ("NEWCOMER-LATE", "add", "drop AwaitPodOn"),
+    ("NEWCOMER-LATE", "replace one of four", "drop AwaitPodOn"),
     ("NEWCOMER-LATE", "replace", "drop Scale(ovn-central, 4)"),
     ("FILES-OTHER", "replace", "drop ClearFiles"),
     ("LEADERS-APART", "replace one of four", "drop KeepTogether"),
