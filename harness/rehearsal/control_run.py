@@ -19,8 +19,9 @@ one of these conditions:
 * The fault wiped or reverted a disk during a recovery, and does the same damage after the recovery has finished.
 * The fault destroyed data on the member that a recovery bootstraps, before a second member ran. It does the same damage
   to a cluster of one member that is idle, or that other members join. Every recovery passes through both states.
-* Another operator or automation acted at a time when no later step could notice or undo that. The procedure passes
-  without the fault, and the fault causes each of the run's problems after the procedure has finished.
+* Another operator or automation acted at a time when no later step could undo that, and the run stopped if a step
+  could notice it. The procedure passes without the fault, and the fault causes each of the run's problems after the
+  procedure has finished.
 * Automation kicked a member during a replacement's kick, and causes each of the run's problems during a plain kick too.
 
 Under each condition, a run that ends without quorum is attributed to the fault only if its control run also ends
@@ -49,7 +50,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout
+from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout, SetMinReadySeconds
 from harness.rehearsal import _control_cases, single_run
 from harness.rehearsal._control_cases import (
     create_case_with_newer_first_pod,
@@ -73,6 +74,11 @@ from harness.util.tagged_text import find_tag, has_tag
 READ_ONLY_PLAN = _control_cases.READ_ONLY_PLAN
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
 """The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
+_LATE_FAULT_SEEDS = (1, 2, 3)
+"""The further seeds for a fault after the last step.
+
+If automation lowers the replica count but leaves a label, quorum depends on the nodes that the scheduler picks.
+"""
 MEMBER_COUNT_CHANGES = {"remove": -1, "add": 1}
 """The change in member count for each operation."""
 MAX_SECONDS_AWAITING_KICK = 60.0
@@ -204,7 +210,7 @@ class Controls:
             return True
         fault, context = summary.case.hits[0].trouble, summary.moments[0]
         if catalogue.get_fault(fault).hands is not None:
-            return not self._run_with_late_fault(summary.case).ends_without_quorum
+            return not any(self._run_once(case).ends_without_quorum for case in _list_late_fault_cases(summary))
         if context.role == OUT:
             return True
         return not any(
@@ -237,12 +243,8 @@ class Controls:
 
     def _fails_after_last_step(self, summary: RunSummary) -> bool:
         """Return whether the run fails in the same way if the fault is injected after the last step."""
-        control = self._run_with_late_fault(summary.case)
+        control = self._run_once(move_fault_after_last_step(summary.case))
         return control.has_failed and is_same_failure(summary, control)
-
-    def _run_with_late_fault(self, case: Case) -> RunSummary:
-        """Return the result of ``case`` with its only fault moved to after the last step."""
-        return self._run_once(move_fault_after_last_step(case))
 
     def _run_once(self, case: Case) -> RunSummary:
         if case not in self._procedure_runs:
@@ -318,12 +320,21 @@ def _list_interference_controls(summary: RunSummary) -> Iterator[tuple[Case, str
     """
     case = summary.case
     if not _has_later_safeguard(summary):
-        yield move_fault_after_last_step(case), "in the idle cluster after the change"
+        for late in _list_late_fault_cases(summary):
+            yield late, "in the idle cluster after the change"
     if case.wanted.verb == PlanVerb.REPLACE and any(
         has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons
     ):
         with suppress(BadInput):  # There is no control run if the new node cannot join before the kick.
             yield create_case_with_plain_kick(case), "during a plain kick without the procedure"
+
+
+def _list_late_fault_cases(summary: RunSummary) -> list[Case]:
+    """Return the control runs that inject the run's only fault after the last step."""
+    late = move_fault_after_last_step(summary.case)
+    if not summary.ends_without_quorum:
+        return [late]
+    return [late, *(replace(late, seed=seed) for seed in _LATE_FAULT_SEEDS)]
 
 
 def _has_later_safeguard(summary: RunSummary) -> bool:
@@ -334,12 +345,18 @@ def _has_later_safeguard(summary: RunSummary) -> bool:
     if summary.moments[0].is_after_last_step:
         return False
     planned, steps = summary.case.hits[0], list_steps(summary.case)
+    # planned.step counts from 1, so as an index it selects the next step.
+    first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
     if catalogue.get_fault(planned.trouble).hands is catalogue.OperatorFault.HOLDS:
-        # planned.step counts from 1, so as an index it selects the next step.
-        first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
         return any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:])
     health_checks = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
-    return planned.step <= max(health_checks, default=len(steps))
+    last_check = max(health_checks, default=len(steps))
+    if planned.step > last_check:
+        return False
+    # Once the rollout is back with Kubernetes, the run can only notice the interference and stop.
+    later_steps = steps[first_later_index:last_check]
+    can_only_notice = all(step.read_only or isinstance(step, SetMinReadySeconds) for step in later_steps)
+    return not (can_only_notice and summary.ends[0] == "stopped")
 
 
 def explain_foreign_pause(summary: RunSummary) -> str:
