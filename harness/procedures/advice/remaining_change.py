@@ -8,6 +8,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.procedures.plan import find_write_clients
 from harness.procedures.request import PlanRequest
 
@@ -21,7 +22,11 @@ def find_remaining_change(view: ClusterView, is_allowed: Callable[[PlanRequest],
     old, new = _infer_departing_and_joining(view)
     if len(old) > 1 or len(new) > 1 or not (old or new):
         return None
-    if old and _may_be_mistake(view, old[0], has_successor=bool(new)):
+    if (
+        old
+        and not _is_listed_last_by_plan(view, old[0], new)
+        and _may_be_mistake(view, old[0], has_successor=bool(new))
+    ):
         return None
     node, spare, *_ = (*old, *new, "")
     request = PlanRequest(ProcedureName.GUARDED, "replace" if spare else "remove" if old else "add", node, spare)
@@ -40,17 +45,28 @@ def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str
     if not before:
         return [], []
     before = _apply_completed_changes(view, before)
-    # NODE_IPS counts as evidence only if it has gained an address, because a plan changes it first only when it
-    # adds a node. If it has only lost addresses, assume that it was edited manually.
+    # If NODE_IPS has only lost addresses while no plan controls the rollout, assume that it was edited manually.
     current = [
-        {*view.node_ips} if {*view.node_ips} - before else before,
+        {*view.node_ips} if {*view.node_ips} - before or _is_controlled_by_plan(view) else before,
         {node.address for node in view.labelled()},
     ]
     current += [{*health.member_hosts(view, database)} for database in DATABASES]
     old, new = (
         [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*current), set.union(*current) - before)
     )
+    if not old and view.node_ips and _is_listed_last_by_plan(view, last := view.name_at(view.node_ips[-1]), new):
+        old = [last]
     return old, new
+
+
+def _is_controlled_by_plan(view: ClusterView) -> bool:
+    central = view.workload(CENTRAL)
+    return central is not None and has_temporary_min_ready(central)
+
+
+def _is_listed_last_by_plan(view: ClusterView, name: str, new: list[str]) -> bool:
+    """Return whether a plan has put ``name`` after the ``new`` node, as a replacement does with the old node."""
+    return _is_controlled_by_plan(view) and len(new) == 1 and [*map(view.name_at, view.node_ips[-2:])] == [*new, name]
 
 
 def _apply_completed_changes(view: ClusterView, listed: set[str]) -> set[str]:

@@ -356,6 +356,9 @@ class RolloutStage(Enum):
     HELD = "all are replaced, and the rollout will delete no more pods"
 
 
+RECREATION_TIMEOUT = 5.0
+"""The seconds within which a ReplicaSet creates a pod that it lacks."""
+
 REPLACED_STAGES = (RolloutStage.GOES_ON, RolloutStage.HELD)
 
 
@@ -561,6 +564,7 @@ class RollNextPod(Step):
         return None in occupied and all(node.name in occupied for node in view.labelled())
 
     def act(self, executor: Executor, view: ClusterView) -> None:
+        view = self._await_recreated_pod(executor, view)
         min_ready = (
             central.min_ready_seconds if (central := view.workload(CENTRAL)) is not None and central.paused else 0
         )
@@ -603,6 +607,19 @@ class RollNextPod(Step):
             finally:
                 # Also pause after a timeout or Ctrl-C, or the rollout could continue with the next member.
                 pause_rollout(executor, view)
+
+    def _await_recreated_pod(self, executor: Executor, view: ClusterView) -> ClusterView:
+        """Return the view once a ReplicaSet has had time to re-create a pod that the rollout did not delete.
+
+        Until then, a pod that was lost with its node looks like this step's own, which needs no health check.
+        """
+        if self.stage(view) is not RolloutStage.DELETED:
+            return view
+        with suppress(WaitTimeout):
+            executor.wait(
+                lambda: self.stage(executor.view()) is not RolloutStage.DELETED, RECREATION_TIMEOUT, "the missing pod"
+            )
+        return executor.view()
 
     def _replace_pod(self, executor: Executor) -> None:
         """Resume the rollout, and wait until it has replaced this step's pod."""

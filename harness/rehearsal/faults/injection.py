@@ -623,8 +623,9 @@ class FaultInjector(ExecutorWrapper):
         request, old_address = self._case.wanted, ""
         if operator_fault is OperatorFault.OTHER:
             targets, view = (request.node, request.spare), self._automation.view
+            node_name = second_operator.pick_uninvolved_member(view, targets)
             request = PlanRequest(
-                ProcedureName.GUARDED, PlanVerb.REMOVE, second_operator.pick_uninvolved_member(view, targets)
+                ProcedureName.GUARDED, PlanVerb.REMOVE, node_name, fewest_restarts=request.fewest_restarts
             )
             old_address = node.address if (node := view.node(request.node)) is not None else ""
 

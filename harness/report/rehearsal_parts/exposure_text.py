@@ -82,9 +82,8 @@ def _describe_cost(cost: FailureCost) -> str:
 def _describe_members(exposure: Exposure) -> str:
     if exposure.sufficient_members is None:
         return "more members would not avoid this exposure, because the procedure stops or rebuilds all of them"
-    return (
-        f"starting with {exposure.sufficient_members} members instead of {exposure.members} would avoid this exposure"
-    )
+    members = f"{exposure.sufficient_members} members instead of {exposure.members}"
+    return f"starting with {members} would avoid this exposure, with the same order of steps"
 
 
 def exposure_data(exposure: Exposure | None, cost: FailureCost, replay: Callable[[Case], str]) -> dict[str, Any] | None:

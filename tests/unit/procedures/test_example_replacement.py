@@ -20,6 +20,8 @@ from tests.support.views import A, B, C, D, healthy
 
 EXAMPLE = "examples.runbooks.replacement:replace"
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
+FEWEST = guarded.PlanOptions(fewest_restarts=True)
+"""The order of the example."""
 
 
 def list_cluster_steps(plan: Plan) -> list[steps.Step]:
@@ -38,10 +40,13 @@ def measure(name: str, old: str, fault: str = "") -> tuple[float, ...]:
     function = None if name == "guarded" else PythonProcedure.from_argument(name)
     faults = ()
     if fault:
-        plan = (guarded if function is None else replacement).replace(healthy(3, 1).view(), old, D)
+        view = healthy(3, 1).view()
+        plan = guarded.replace(view, old, D, FEWEST) if function is None else replacement.replace(view, old, D)
         number = plan.steps.index(steps.RollNextPod(3, 3)) + 1
         faults = (PlannedFault.parse(f"{number}:tolerance=0:{fault}"),)
-    summary = single_run.run(Case(PlanRequest(name, "replace", old, D, function=function), SPEC, faults))
+    summary = single_run.run(
+        Case(PlanRequest(name, "replace", old, D, function=function, fewest_restarts=True), SPEC, faults)
+    )
     assert not summary.has_failed, summary.reasons
     return summary.at_zero, summary.without, *summary.stalls
 
@@ -54,7 +59,7 @@ def test_example_has_guarded_steps_for_each_release_and_old_node(members):
             view = cluster.view()
         *old_nodes, new = spec.node_names()
         for old in old_nodes:
-            example, reference = replacement.replace(view, old, new), guarded.replace(view, old, new)
+            example, reference = replacement.replace(view, old, new), guarded.replace(view, old, new, FEWEST)
 
             assert example.handover is None
             assert list_cluster_steps(example) == list_cluster_steps(reference)

@@ -207,7 +207,7 @@ def test_removal_restarts_only_one_member_after_helm_reverts_node_ips() -> None:
 @pytest.mark.parametrize(
     ("fault", "needs_reconcile"),
     [
-        ("from nb:before:helm", True),  # Kubernetes deletes a member's pod just before the kick.
+        ("from nb:before:helm", False),  # Kubernetes deletes a member's pod just before the kick.
         ("last OVN_DB_IPS of kube-ovn-controller:before:helm", False),  # The new node's pod cannot start.
         ("minReadySeconds to 30:during:wipe@kube-ovn-control-plane3", True),
         ("resume ovn-central:during:wipe@kube-ovn-control-plane2", True),

@@ -28,7 +28,7 @@ def build_case(verb: str, members: int) -> Case:
     spec = ClusterSpec(members=members, spares=1, versions=V1_13_OVS_3_1)
     *_, last, spare = spec.node_names()
     nodes = {"remove": (last,), "add": (spare,), "replace": (last, spare)}[verb]
-    return Case(PlanRequest("guarded", verb, *nodes), spec)
+    return Case(PlanRequest("guarded", verb, *nodes, fewest_restarts=True), spec)
 
 
 def period(step: int, running: int, members: int, seconds: float = 1.0) -> Period:

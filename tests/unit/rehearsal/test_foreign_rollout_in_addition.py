@@ -15,7 +15,7 @@ from harness.rehearsal.single_run import Verdict
 @pytest.mark.slow
 def test_addition_passes_if_foreign_rollout_restarts_leader_as_it_finishes():
     spec = ClusterSpec(members=4, spares=1, versions=Versions((1, 27), "master", "newest"))
-    request = PlanRequest("guarded", "add", "kube-ovn-control-plane5")
+    request = PlanRequest("guarded", "add", "kube-ovn-control-plane5", fewest_restarts=True)
     run = single_run.run(Case(request, spec, (PlannedFault.parse("21:before:template"),), seed=10), tell=True)
     finished = next(at for at, event in run.story if event == "attempt ended: done")
     assert (finished, "nb: no leader") in run.story

@@ -133,7 +133,7 @@ def test_fault_lands_in_restart_that_ends_between_two_polls(monkeypatch: pytest.
     monkeypatch.setattr("harness.executors.sim.executor.POLL_INTERVAL", 20.0)
     case = Case(REQUESTS["replace"], replace(LAB, versions=V1_16_2))
     points = [point for point in find_injection_points(case) if point.position is Position.TOLERANCE]
-    assert [point.title for point in points] == ["roll pod 2 of 3", "roll pod 3 of 3"]
+    assert [point.title for point in points] == ["roll pod 1 of 3", "roll pod 2 of 3", "roll pod 3 of 3"] * 2
     assert single_run.run(single_faults(case, points, [get_fault("restart")])[0]).without > 0
 
 

@@ -102,7 +102,7 @@ def test_run_that_loses_lock_pauses_rollout_and_rerun_finishes() -> None:
 
 def test_kick_that_was_never_sent_after_lock_loss_is_not_violation() -> None:
     recent = ClusterSpec(members=3, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5"))
-    case = Case(PlanRequest("guarded", "replace", THIRD, "kube-ovn-control-plane4"), recent)
+    case = Case(PlanRequest("guarded", "replace", THIRD, "kube-ovn-control-plane4", fewest_restarts=True), recent)
     summary = rehearse(case, f"{step(case, 'roll pod 1 of 4')}:during:lost-lock")
     assert (summary.verdict, summary.ends[:2]) == (Verdict.DONE, ("stopped", "done")), summary.reasons
 

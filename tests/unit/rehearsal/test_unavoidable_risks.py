@@ -121,7 +121,7 @@ def test_wipe_fails_replacement_that_stops_old_member_before_new_one_joins() -> 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("case", "step"), [(REPLACE, "roll pod 3"), (ADD, "roll pod 4")], ids=["replace", "add"])
+@pytest.mark.parametrize(("case", "step"), [(REPLACE, "roll pod 3"), (ADD, "roll pod 3")], ids=["replace", "add"])
 def test_change_stops_if_disk_fills_while_last_restarted_member_catches_up(case: Case, step: str) -> None:
     run = rehearse(case, f"{step}:during:disk-full@{THIRD}")
     assert run.verdict is Verdict.REFUSED

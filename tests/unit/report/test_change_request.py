@@ -25,7 +25,7 @@ def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> N
     page = change_request(tmp_path, "replace", OLD_NODE, "--with", "kube-ovn-control-plane4")
     for phrase in (
         "Requested by: ____ Approved by: ____ Change: ____",
-        "4 servers tolerate 1 failure",
+        "always lists every voter",
         "Writes pause for about ",
         "kube-ovn-controller restarts at steps ",
         "New pods wait for it",

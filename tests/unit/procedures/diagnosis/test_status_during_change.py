@@ -38,6 +38,7 @@ def test_status_reports_manual_run_as_incomplete_change(verb: str) -> None:
         assert next_line.startswith("next: ")
         assert not next_line.startswith("next: ovnswap"), "the operator must not be sent straight to a command"
         assert not commands
-    assert (
-        sum(lines[2].endswith(f"ovnswap plan {request.quoted_arguments}") for lines in headlines) > len(headlines) / 2
-    )
+    # Once every pod lists the new node, the rest of a replacement is a removal.
+    endings = (f"ovnswap plan {request.quoted_arguments}", f"ovnswap plan remove {old}")
+    assert headlines[1][2].endswith(endings[0])
+    assert all(lines[2].endswith(endings) for lines in headlines[1:])
