@@ -166,3 +166,13 @@ def test_replacement_passes_if_first_member_is_wiped_during_transfer_before_kick
     run = single_run.run(replace(case, hits=(PlannedFault(kick, Position.DURING, "wipe", SECOND),)))
     assert "S15" in violated_invariants(run)
     assert mentions(CONTROLS.attribution_reason(run), "wipe", "transfer", "idle")
+
+
+@pytest.mark.slow
+def test_replacement_stops_and_finishes_on_rerun_if_wiped_old_node_rejoins_after_kick() -> None:
+    """The old pod lists itself and the leader, so it joins again with new server IDs."""
+    case = Case(PlanRequest("guarded", "replace", SECOND, NEW), SPEC)
+    last_kick = max(number for number, step in enumerate(plan_of(case).steps, 1) if isinstance(step, steps.Remove))
+    run = single_run.run(replace(case, hits=(PlannedFault(last_kick, Position.DURING, "wipe", SECOND),)))
+    assert (run.verdict, run.ends) == (Verdict.DONE, ("stopped", "done"))
+    assert run.lowest >= 0
