@@ -124,12 +124,16 @@ def _find_crashing_members(view: ClusterView) -> set[str | None]:
 def _is_added_by_other_change(view: ClusterView, node: Node) -> bool:
     """Check whether an unfinished membership change is adding ``node``, so that the recovery must leave it alone.
 
-    This is the case if the rollout is paused, and the node's pod does not list its own address.
+    This is the case if the rollout is paused, and the node's pod does not list its own address. If the node has no pod
+    and is not a member, the change may also still be extending the lists of the other pods.
     """
     central = view.workload(CENTRAL)
     if central is None or not central.paused:
         return False
     addresses = {pod.node: split_list(pod.env.get("NODE_IPS", "")) for pod in view.pods_of(CENTRAL) if pod.active}
+    is_outside = node.name not in addresses and node.address not in health.all_member_hosts(view)
+    if is_outside and any(listed and node.address not in listed for listed in addresses.values()):
+        return True
     return node.address not in (addresses.get(node.name) or lookup.read_node_ips(view))
 
 
