@@ -264,8 +264,10 @@ def test_second_cluster_is_stopped_even_if_new_node_joined_it(tmp_path, monkeypa
         pause(workload)
 
     monkeypatch.setattr(real, "pause", wipe_first)
+    # Only in this order does the new node's pod start while the rollout is resumed.
+    request = PlanRequest("guarded", "replace", C, new, fewest_restarts=True)
     with pytest.raises(StepFailed, match=rf"^split brain: {A} .*\bcluster\b"):
-        run(real, build_plan(PlanRequest("guarded", "replace", C, new), lab.view(), lab.files))
+        run(real, build_plan(request, lab.view(), lab.files))
     view = lab.view()
     assert lab.now() < 150, "the step should fail without waiting for its timeout"
     assert [dict(view.statuses(db))[new].cluster_id == clusters[db] for db in Database] == [True, False]
