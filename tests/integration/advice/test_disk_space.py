@@ -58,7 +58,8 @@ def test_check_and_apply_refuse_removal_if_remaining_disk_is_full(
 @pytest.mark.parametrize("request_", [REMOVE, REPLACE], ids=["remove", "replace"])
 def test_full_disk_of_old_node_blocks_no_step(request_: PlanRequest, release: str) -> None:
     lab = create_lab(release)
-    plan = build_plan(request_, lab.view(), lab.files)
+    # The planner chooses this order if the disk is already full, because the other one restarts the old node.
+    plan = build_plan(replace(request_, fewest_restarts=True), lab.view(), lab.files)
     checked = []
     for step in plan.steps:
         view = lab.view()

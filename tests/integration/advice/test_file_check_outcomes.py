@@ -59,7 +59,7 @@ def lab(request: pytest.FixtureRequest) -> Iterator[Lab]:
 def run_until(lab: Lab, step_type: type[Step], directory: Path) -> Task:
     """Run the replacement of the old node up to the first step of ``step_type``, and return that step as a task."""
     view = lab.view()
-    plan = build_plan(PlanRequest("guarded", "replace", OLD, NEW), view, lab.files)
+    plan = build_plan(PlanRequest("guarded", "replace", OLD, NEW, fewest_restarts=True), view, lab.files)
     number = next(number for number, step in enumerate(plan.steps, 1) if isinstance(step, step_type))
     Runner(lab, replace(plan, steps=plan.steps[: number - 1])).run()
     return Task(lab, plan, view, range(number, number + 1), 900.0, directory)

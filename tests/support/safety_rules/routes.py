@@ -138,6 +138,7 @@ def run_guide(task: Task) -> bool:
 
     walkthrough = guide._Walkthrough(PlanRequest.from_plan(task.plan), None, lambda: (lab.view(), lab.files))
     walkthrough.probe_ports = partial(probe_members, lab)
+    walkthrough._safe_points = task.plan.find_safe_points(task.view)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(guide, "print_message", shown.append)
         patch.setattr("click.prompt", answer)

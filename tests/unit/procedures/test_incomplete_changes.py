@@ -232,7 +232,7 @@ def test_rollout_step_pauses_rollout_again_despite_stale_views() -> None:
 
 def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
     first = "kube-ovn-control-plane"
-    request = PlanRequest("guarded", "replace", f"{first}3", f"{first}4")
+    request = PlanRequest("guarded", "replace", f"{first}3", f"{first}4", fewest_restarts=True)
     run = single_run.run(
         hit(
             Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15),
