@@ -126,8 +126,6 @@ def _is_stopped_by_fault(context: RunContext, outage: ServerOutage, at: float) -
         return True  # Another actor has started a rollout or kicked a member.
     if method is StopMethod.CONTROLLER and context.is_rollout_foreign:
         return True
-    if method is StopMethod.CONTROLLER and context.is_rollout_foreign:
-        return True
     if method is None and outage.stopped_at <= context.probes_fail_until:
         return True
     if outage.host not in context.forgiven:

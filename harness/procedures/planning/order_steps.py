@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from harness.cluster import CENTRAL, ClusterView, Database, rollout_order
+from harness.cluster import CENTRAL, ClusterView, Database, placement, rollout_order
 from harness.cluster.running_releases import find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
@@ -67,6 +67,8 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
     # On some releases, the leader deletes its database if NODE_IPS is longer than the member list. An unknown release
     # may be one of them.
     leader_can_delete_database = not view.versions.kube_ovn or bool(find_deleting_release(view))
+    # The platform restores a reserved label. A restarted member's pod could then start on the old or the new node.
+    lists_first = not (fewest_restarts or leader_can_delete_database or placement.is_reserved(view.label[0]))
 
     def find_order(*, update_list_before_kick: bool, restart_before_join: bool = False) -> ChosenOrder:
         change = OrderSearch(
@@ -79,7 +81,7 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
             earlier_node_ips=model.restorable,
             first_nodes=model.first_nodes,
             can_restart_before_join=restart_before_join,
-            lists_first=not fewest_restarts and not leader_can_delete_database,
+            lists_first=lists_first,
             damaged_nodes=from_view.to_node_set(model.hosts, from_view.find_damaged_hosts(view, model.hosts, after)),
         )
         order = find_best_order(change)

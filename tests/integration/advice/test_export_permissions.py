@@ -99,7 +99,7 @@ class RestrictedTerminal(Terminal):
 
 def run_script(directory: Path, denied: str, answer: str) -> tuple[int, str, bool]:
     """Run the script through its first phase. Return its exit code, its output and whether it changed the cluster."""
-    with closing(Trial(Change("replace", 3, 31), 1, directory)) as trial:
+    with closing(Trial(Change("replace", 3, 36), 1, directory)) as trial:
         script = render(trial, render_script)
         (directory / "plan.sh").write_text(script[: script.index("\n# 8. ")])
         with RestrictedTerminal(trial.lab, directory) as terminal:

@@ -215,7 +215,7 @@ def test_compaction_rewrites_damaged_files_of_two_members(environment: CliEnviro
 def test_transfer_lets_northd_reach_both_leaders(environment: CliEnvironment) -> None:
     """The new member's pod does not list the old member, and the other pods do not list the new member."""
     lab = environment.lab
-    assert environment.run_until_killed(FIRST_STEP_OF_KICK, "apply", *REPLACE)
+    assert environment.run_until_killed(FIRST_STEP_OF_KICK, "apply", *REPLACE, "--fewest-restarts")
     elect(lab, Database.NB, C)
     elect(lab, Database.SB, D)
     with assert_no_harm(lab):

@@ -30,16 +30,17 @@ from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps
 from tests.support.truth.terminal import Terminal
 
-REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 31)
+REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 36)
 GROW = Change("add", 1, 23)
 CHANGES = (
-    *(Change("remove", 2, 22), GROW, Change("replace", 1, 34)),  # The only member cannot be removed.
+    *(Change("remove", 2, 23), GROW, Change("replace", 1, 34)),  # The only member cannot be removed.
     *(REMOVE, ADD, REPLACE),
-    *(Change("remove", 5, 27), Change("add", 5, 27), Change("replace", 5, 33)),
+    *(Change("remove", 5, 26), Change("add", 5, 27), Change("replace", 5, 40)),
+    Change("replace", 3, 31, fewest_restarts=True),
 )
-IN_CI = {(REMOVE, 7), (REMOVE, 11), (REPLACE, 18), (REPLACE, 20), (GROW, 14)}
+IN_CI = {(REMOVE, 7), (REMOVE, 11), (REPLACE, 11), (REPLACE, 21), (REPLACE, 24), (GROW, 14)}
 """One stop for each kind of rollback, the two at which the old NODE_IPS lacks a member, and the first node's return."""
-IN_CI |= {(CHANGES[0], 7), (CHANGES[-1], 21)}  # NODE_IPS still lists the kicked node, or most pods have been replaced.
+IN_CI |= {(CHANGES[0], 8), (CHANGES[-2], 29)}  # NODE_IPS still lists the kicked node, or most pods have been replaced.
 STOPS = [
     pytest.param(change, number, id=f"{change}-{number}", marks=[pytest.mark.unsampled] * ((change, number) in IN_CI))
     for change in CHANGES
@@ -74,7 +75,7 @@ def test_rollback_of_export_and_guide_restores_cluster(change: Change, number: i
         (ADD, 14),
         (GROW, 14),
         (Change("replace", 1, 34), 18),
-        (Change("remove", 5, 27), 9),
+        (Change("remove", 5, 26), 9),
     ],
     ids=str,
 )

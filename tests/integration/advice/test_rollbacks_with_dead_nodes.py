@@ -16,9 +16,9 @@ from tests.support.safety_rules.routes import follow_runbook, run_runbook, run_s
 from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps
 
-ADD, REPLACE = Change("add", 3, 25), Change("replace", 3, 31)
+ADD, REPLACE = Change("add", 3, 25), Change("replace", 3, 36)
 REPLACE_DEAD = Change("replace", 3, 27, is_old_dead=True)
-FIRST_KICK = 15
+FIRST_KICK = 19
 """The step of ``REPLACE`` after which the operator must not stop."""
 ROUTES = {"runbook": (run_runbook, render_runbook), "script": (run_script, render_script)}
 
@@ -35,9 +35,9 @@ def read_instruction(trial: Trial, route: str, number: int) -> Instruction:
 @pytest.mark.parametrize(
     ("change", "number", "route"),
     [
-        *(stop(REPLACE, number, in_ci=number in (16, 19)) for number in range(7, 32) if number != FIRST_KICK),
+        *(stop(REPLACE, number, in_ci=number in (16, 23)) for number in range(7, 37) if number != FIRST_KICK),
         *(stop(ADD, number) for number in range(7, 26)),
-        *(stop(REPLACE, number, "script") for number in (13, 16, 17, 19)),
+        *(stop(REPLACE, number, "script") for number in (16, 20, 21, 23)),
     ],
 )
 def test_rollback_restores_members_if_new_node_has_died(change, number, route, tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ def test_reverse_plan_restores_members_if_dead_node_blocks_first_kick(tmp_path: 
         assert roll_back(trial, run_runbook, instruction, FIRST_KICK) == []
 
 
-@pytest.mark.parametrize("number", [pytest.param(16, marks=pytest.mark.unsampled), 13, 17, 18, 19, 20, 22, 29])
+@pytest.mark.parametrize("number", [pytest.param(20, marks=pytest.mark.unsampled), 11, 16, 21, 22, 23, 24, 27, 34])
 def test_abort_restores_members_if_new_node_has_died(number: int, tmp_path: Path, monkeypatch) -> None:
     with closing(Trial(REPLACE, number + 1, tmp_path)) as trial:
         operators, options = Operators(trial.lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")

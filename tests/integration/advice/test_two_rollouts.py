@@ -35,12 +35,12 @@ def test_plan_with_two_rollouts_finishes_and_keeps_quorum(change: str, minor: in
     interrupted_request, step_type, count, request = CHANGES[change]
     lab = Lab(ClusterSpec(spares=1, versions=Versions((1, minor), "v1.12.28", "3.1")), Tape(), since=0.0)
     lab.sleep(40.0)
-    interrupted = build_plan(PlanRequest("guarded", *interrupted_request), lab.view(), lab.files)
+    interrupted = build_plan(PlanRequest("guarded", *interrupted_request, fewest_restarts=True), lab.view(), lab.files)
     numbers = [number for number, step in enumerate(interrupted.steps, 1) if isinstance(step, step_type)]
     Runner(lab, replace(interrupted, steps=interrupted.steps[: numbers[count - 1]])).run()
     lab.sleep(100.0)
     view = lab.view()
-    plan = build_plan(PlanRequest("guarded", *request), view, lab.files)
+    plan = build_plan(PlanRequest("guarded", *request, fewest_restarts=True), view, lab.files)
     assert not plan.refusals
 
     if method == "commands":

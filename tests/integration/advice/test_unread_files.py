@@ -20,7 +20,7 @@ WIPED, INTACT = "no-majority:2=0.57,5", "wiped:2=5"
 POWERED_OFF = "3+1@v1.14.25 off:2=90 node-ips:3=0.71,90"
 # The rollout has replaced one of the two running pods, so every value of NODE_IPS restarts a member.
 INVALID_NODE_IPS = "3+1@v1.14.25 node-ips:2=0.3,300{disk} wrong-node-ips:1=#0,172.18.0.5,#1,300"
-SEED = 551093700518
+SEED = 551093700524
 
 
 @pytest.fixture(autouse=True)

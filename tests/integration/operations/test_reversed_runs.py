@@ -24,7 +24,7 @@ APPLY = ("--yes", "--no-write-probe")
 
 @pytest.fixture
 def trial(tmp_path: Path):
-    with closing(Trial(Change("replace", 3, 31), 1, tmp_path)) as started:
+    with closing(Trial(Change("replace", 3, 36), 1, tmp_path)) as started:
         yield started
 
 

@@ -173,7 +173,7 @@ def test_lasting_fault_passes_while_procedure_keeps_one_member_down(cluster, kin
 def test_stale_member_that_wipe_leaves_during_rollout_is_attributed_to_fault():
     spec = ClusterSpec(members=2, spares=1, versions=replace(SPEC.versions, kube_ovn="v1.13.15"))
     fault = PlannedFault(19, Position.DURING, "wipe", A)
-    summary = single_run.run(Case(PlanRequest("guarded", "replace", B, C), spec, (fault,), seed=56), tell=True)
+    summary = single_run.run(Case(PlanRequest("guarded", "replace", B, C), spec, (fault,), seed=50), tell=True)
     assert any("2 of 4" in event for _, event in summary.story)
     assert "P2" not in {violation.invariant for violation in summary.violations}
 

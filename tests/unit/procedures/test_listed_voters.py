@@ -106,6 +106,11 @@ def test_paused_rollout_does_not_let_one_member_replace_another():
         plan_for("3, paused", "replace", "c", "b")
 
 
+def test_new_node_that_is_labeled_in_advance_joins_after_restarts():
+    titles = [step.title for step in plan_for("3, labelled d", "add", "d").steps]
+    assert titles.index("unlabel d") < titles.index("roll pod 1 of 3") < titles.index("label d")
+
+
 def test_old_node_is_last_in_extended_list_so_that_it_cannot_bootstrap():
     steps = plan_for("3", "replace", "a", "d").steps
     extended = next(step for step in steps if isinstance(step, SetEnv))

@@ -123,10 +123,13 @@ def _is_kick_early(change: MembershipChange, state: ModelState) -> bool:
 
 
 def _list_label_changes(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
+    members = members_of_either(state)
     for node in change.nodes:
         has_label = contains(state.labels, node)
         needs_label = contains(change.target_members, node)
-        if has_label and not needs_label:
+        # A new node that is labeled in advance would attract the pod of a restarting member.
+        is_labeled_early = change.lists_first and state.pods[node] == NO_POD and not contains(members, node)
+        if has_label and (is_labeled_early or not needs_label):
             unlabeled = state._replace(labels=without(state.labels, only(node)))
             yield _apply(change, ModelCommand(CommandKind.UNLABEL, node), before=state, after=unlabeled)
         elif needs_label and not has_label:
