@@ -49,6 +49,8 @@ def is_lock_stuck(executor: Executor, view: ClusterView, unresponsive_hosts: Col
     """
     if not unresponsive_hosts:
         return False
+    if len(view.leaders(Database.SB)) > 1:
+        return False  # Each leader has its own lock, and the servers of a second cluster only seem unresponsive.
     unreachable = {report.node for report in view.reports if report.query_failed}
     is_waiting = False
     for pod in view.pods_of(CENTRAL):
