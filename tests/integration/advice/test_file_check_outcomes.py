@@ -283,7 +283,8 @@ def test_apply_reports_file_that_was_damaged_after_old_member_stopped(
 def test_guide_prints_warning_of_step_that_it_runs(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     operators = Operators(lab, tmp_path, monkeypatch)
     operators.before("pause", lambda: exhaust_memory(monkeypatch, B))  # The preflight checks have passed by then.
-    result = operators.type("guide", "add", NEW, stdin="r\n" * 40)
+    # A file is checked again only if it has changed. In this order, the join changes it before the restarts.
+    result = operators.type("guide", "add", NEW, "--fewest-restarts", stdin="r\n" * 40)
     assert result.exit_code == ExitCode.OK, result.output
     assert any(mentions(line, "warning", B, CAUSE) for line in result.output.splitlines())
 
