@@ -64,7 +64,8 @@ def test_until_option_stops_at_first_safe_point_at_or_after_given_step(until: st
 def test_run_does_not_stop_while_old_and_new_node_could_each_lead_one_database(operators: Operators) -> None:
     """With split leadership, ovn-northd could not copy changes from nb to sb until the run is resumed."""
     order = "--fewest-restarts"  # In the default order, every pod lists both nodes.
-    assert stopped_after(error_message(ovnswap(*REPLACE, *SIM, order, "--until", "roll pod 1 of")), order) == FROM_SB
+    result = ovnswap(*REPLACE, *SIM, order, "--until", "roll pod 1 of")
+    assert stopped_after(error_message(result), order) == "roll pod 3 of 3"
     operators.killed_at("confirm NODE_IPS", *REPLACE, order, "--yes")
     assert operators.type("abort", "--yes").exit_code == ExitCode.OK
     assert "172.18.0.4" not in health.all_member_hosts(operators.lab.view())
