@@ -90,7 +90,7 @@ def test_plan_distinguishes_replica_sets_with_same_node_ips(lab):
     """Regression: the plan was always refused, because scaling down would have deleted a member's pod."""
     run_until(lab, build_replace_plan(lab, C, D), "scale ovn-central to 3")
     set_image(lab, "v1.13.16")
-    run_until(lab, build_replace_plan(lab, D, C), "roll pod 1 of 4")
+    run_until(lab, build_replace_plan(lab, D, C), "wait for kube-ovn-control-plane3 to become a voter")
     set_image(lab, "v1.13.17")
     run(lab, build_replace_plan(lab, D, C))
     assert members(lab) == {A, B, C}
