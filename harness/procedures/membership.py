@@ -180,8 +180,8 @@ def _is_node_ready(view: ClusterView, host: str) -> bool:
 def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options: PlanOptions) -> None:
     """Raise :class:`BadInput` if the replacement would only remove ``old``, and that would reduce fault tolerance.
 
-    This is the case if ``new`` is already a member. An interrupted replacement can have both nodes as members too.
-    It is recognized by a client that lists only one of them, and must be able to continue or roll back.
+    This is the case if ``new`` is already a member. An interrupted replacement can list both nodes too, and must be
+    able to continue or roll back. Its NODE_IPS is then longer than the list of the clients that are updated last.
     """
     both = {old.address, new.address}
     current = _find_current_members(view, options)
@@ -189,7 +189,7 @@ def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options:
         return
     if _has_incomplete_change(view):
         client_lists = (split_list(client.env.get("OVN_DB_IPS", "")) for client in lookup.find_clients(view))
-        if not lookup.is_member(view, new) or not all(map(both.issubset, client_lists)):
+        if not lookup.is_member(view, new) or any(len(listed) < len(current) for listed in client_lists):
             return
     else:
         are_members = all(both.issubset(health.member_hosts(view, database)) for database in DATABASES)

@@ -7,7 +7,7 @@ from harness.executor import Executor
 from harness.procedures.plan import Plan
 from harness.procedures.rules import client_ports
 from harness.procedures.rules.queries import is_running_member
-from harness.procedures.steps import ConfirmEnd, Remove, RollNextPod, Step
+from harness.procedures.steps import AwaitVoter, ConfirmEnd, Remove, RollNextPod, Step
 from harness.procedures.steps.base import Problem
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 
@@ -23,10 +23,13 @@ class ClientPortGuard:
         """The addresses of the members that failed the latest check."""
         self._executor = executor
         self._old_address = plan.old.address if plan.old is not None else ""
+        # A new member can be elected immediately, so its ports cannot wait for the end of an addition.
+        joins = (index for index, step in enumerate(plan.steps) if _awaits_new_node(plan, step))
+        self._steps_after_join = [step for index in joins for step in plan.steps[index + 1 : index + 2]]
 
     def check(self, step: Step, view: ClusterView, *, is_first_change: bool) -> Problem | None:
         """Return the problem that blocks ``step``, or None."""
-        if not _needs_check(step, view, is_first_change=is_first_change):
+        if step not in self._steps_after_join and not _needs_check(step, view, is_first_change=is_first_change):
             return None
         blocked = client_ports.find_blocked_members(self._executor, view, self._old_address)
         self.blocked_hosts = tuple(blocked)
@@ -38,6 +41,10 @@ class ClientPortGuard:
         for host in self.blocked_hosts:
             if host in leaders:
                 transfer_leadership_away(self._executor, view.name_at(host))
+
+
+def _awaits_new_node(plan: Plan, step: Step) -> bool:
+    return isinstance(step, AwaitVoter) and plan.new is not None and step.address == plan.new.address
 
 
 def _needs_check(step: Step, view: ClusterView, *, is_first_change: bool) -> bool:

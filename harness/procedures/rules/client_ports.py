@@ -34,7 +34,7 @@ from harness.util.quoting import word
 
 RULE = Precondition(
     "CLIENT-PORTS",
-    "Clients can connect to every remaining member before a change, before a running member stops, and at the end.",
+    "Clients can connect to every remaining member at the start, after a join, before a member stops, and at the end.",
     apply="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",
     guide="Prints the check with the commands. If guide runs the step itself, it also runs the check.",
     script="Connects to ports 6641 and 6642 from the other members' pods, but never between the two kicks.",

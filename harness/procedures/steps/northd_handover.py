@@ -55,8 +55,8 @@ def is_lock_stuck(executor: Executor, view: ClusterView, unresponsive_hosts: Col
     is_waiting = False
     for pod in view.pods_of(CENTRAL):
         is_unresponsive = pod.address in unresponsive_hosts
-        if pod.node is None or (is_unresponsive and pod.node in unreachable):
-            continue  # An exec would wait for its timeout.
+        if view.node(pod.node or "") is None or (is_unresponsive and pod.node in unreachable):
+            continue  # An exec would fail, or wait for its timeout.
         status = _send(executor, pod, "status").text
         if northd_lock.ACTIVE_STATUS in status:
             return False

@@ -341,7 +341,12 @@ class AwaitVoter(Goal):
     phase = PlanPhase.RECOVER
 
     def called(self, now: ClusterView, *, first: bool) -> str:
-        return " ".join(("wait_voter", *map(word, (self.address, *self.down))))
+        function = "wait_join" if self.adds_member(now) else "wait_voter"
+        return " ".join((function, *map(word, (self.address, *self.down))))
+
+    def adds_member(self, view: ClusterView) -> bool:
+        """Return whether the node joins a working cluster. ``view`` is the state before the step."""
+        return all(map(view.leader, DATABASES)) and self.address not in health.all_member_hosts(view)
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)

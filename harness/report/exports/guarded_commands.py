@@ -7,6 +7,7 @@ The checks name the nodes that the plan expects at that point, and query the clu
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
@@ -40,6 +41,7 @@ from harness.procedures.rules.printed import (
 )
 from harness.procedures.steps import Step, command_lines
 from harness.procedures.steps.command_comments import PodDeletion
+from harness.procedures.steps.projection import with_central_pods
 from harness.report.exports import check_commands
 from harness.report.exports.leader_files import TransferLoop, add_leader_file_checks
 from harness.util.tagged_text import find_tag, tag
@@ -86,6 +88,9 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> t
             return tuple(_guard_kick(step, view, commands))
         case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
             return (resume_updated.print_check(view, commands),)
+        case steps.AwaitVoter() if step.adds_member(view):
+            pods = (replace(pod, ready=True) if pod.node == step.node else pod for pod in view.pods_of(CENTRAL))
+            return (*commands, *check_client_ports(with_central_pods(view, pods), ()))
         case steps.ConfirmAddresses():
             return (*commands, addresses_kept.print_check(view, step.value), *_build_final_checks(step, view))
     return (*_build_preconditions(step, view), *commands)

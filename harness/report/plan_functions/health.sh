@@ -212,6 +212,7 @@ wait_back() {
 
 # wait_voter IP [DOWN_IP...]: wait until IP is a caught-up voter in nb and sb.
 wait_voter() { until_so 600 "$1" not_yet_voter "$@"; }
+wait_join() { wait_voter "$@" && check_client_ports; }
 
 # member_states nb|sb [IP...]: print each member's address, followed by "live"
 # or "down". Fail if there is no leader. See read_raft for the IPs.

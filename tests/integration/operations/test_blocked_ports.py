@@ -131,7 +131,7 @@ def test_check_that_cannot_run_is_reported_and_does_not_block(lab, operators, mo
     monkeypatch.setattr(client_ports, "PROBE_SCRIPT", "echo 'sh: cannot fork' >&2; exit 2")
     result = operators.type("apply", "replace", B, "--with", D, *OPTIONS)
     assert result.exit_code == ExitCode.OK
-    assert "cannot fork" in labeled(result.stdout, "warning")[0]
+    assert any("cannot fork" in warning for warning in labeled(result.stdout, "warning"))
     code, verdicts = verify(operators)
     assert (code, verdicts["CLIENT-PORTS"], verdicts["client-ports-not-checked"]) == (ExitCode.OK, "warn", "warn")
     assert operators.type("verify").stdout.startswith("healthy as far as checked")

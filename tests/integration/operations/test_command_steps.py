@@ -22,7 +22,7 @@ from tests.support.views import A, B, C, D
 
 YES = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", C, "--with", D)
-MAX_STEPS = 36
+MAX_STEPS = 41
 
 
 def using(function):

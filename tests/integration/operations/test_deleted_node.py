@@ -186,17 +186,14 @@ def test_removal_from_kubernetes_continues_after_node_is_deleted(tmp_path, monke
 
 
 @pytest.mark.slow
-def test_stuck_removal_to_two_members_suggests_replacement_that_works(operators: Operators) -> None:
-    address = operators.lab.view().node(OLD).address
-
+def test_removal_to_two_members_resumes_if_old_node_is_deleted(operators: Operators) -> None:
     def lose_old_node() -> None:
         operators.lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))
         delete(operators, OLD)
 
     operators.before("set_env", lose_old_node)
     assert operators.type("apply", "remove", OLD, *CONFIRMED).exit_code == ExitCode.NEEDS_ATTENTION
-    refused = operators.type("resume", "--accept-stall", *CONFIRMED)
-    assert f"ovnswap plan replace {address} --with {SPARE}" in error_of(refused).todo, refused.output
-    result = operators.type("apply", "replace", address, "--with", SPARE, *CONFIRMED)
+    assert operators.type("resume", *CONFIRMED).exit_code == ExitCode.REFUSED
+    result = operators.type("resume", "--accept-stall", *CONFIRMED)
     assert result.exit_code == ExitCode.OK, result.output
-    assert_members(operators, FIRST, THIRD, SPARE)
+    assert_members(operators, FIRST, THIRD)

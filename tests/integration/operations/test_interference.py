@@ -111,7 +111,7 @@ def test_run_pauses_rollout_after_losing_lock(
     with pytest.raises(StepFailed, match="ovnswap lock show"):
         run(real, build_allowed_plan(real, "replace", NODES[2], NODES[3]))
     assert is_paused(lab)
-    assert outdated(lab) == 3
+    assert outdated(lab) == 2
 
 
 def test_failed_run_pauses_rollout_that_another_tool_resumed(

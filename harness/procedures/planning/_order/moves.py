@@ -138,14 +138,11 @@ def _list_label_changes(change: MembershipChange, state: ModelState) -> Iterator
 
 
 def _list_scalings(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
-    """Yield the commands that scale to the final size, or to one pod for every node that is involved."""
+    """Yield the commands that scale to the final size, to the current members, or to every node that is involved."""
     with_pod = to_set(node for node in change.nodes if state.pods[node] != NO_POD)
     involved = change.target_members | members_of_either(state) | with_pod
-    counts = {size(change.target_members), size(involved)}
-    if change.lists_first:
-        # The pod of a dead node would block the rollout that must precede the join, so it has to be deleted first.
-        counts.add(size(members_of_either(state)))
-    for replicas in sorted(counts):
+    # The replacement of a dead node's pod stays Pending and blocks the rollout, until a scale-down deletes it.
+    for replicas in sorted({size(change.target_members), size(members_of_either(state)), size(involved)}):
         command = ModelCommand(CommandKind.SCALE, replicas)
         if replicas > state.replicas:
             scaled = state._replace(replicas=replicas, made=kubernetes.choose_growing_template(state))

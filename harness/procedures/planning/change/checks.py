@@ -10,7 +10,7 @@ from harness.cluster.preflight import Check
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.diagnosis import node_lists, plan_checks
 from harness.procedures.planning import lookup
-from harness.procedures.planning.change.nodes import Change, find_spare_name, is_alive
+from harness.procedures.planning.change.nodes import Change, is_alive
 from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder
 from harness.procedures.planning.validation import NO_ORDER
@@ -57,7 +57,8 @@ def check_change(
     yield from plan_checks.check_version(view, kick_first=may_kick_first)
     yield from plan_checks.check_drift(view)
     if not best.order.steps and not only_clients_remain:
-        yield _build_no_order_refusal(view, change, members_after=len(final_value))
+        seen = "no order of commands was found that makes this change without losing quorum"
+        yield Check(NO_ORDER, preflight.REFUSED, seen, why="the search starts from the cluster's current state")
 
 
 def _warn_if_old_node_votes(view: ClusterView, old: Node) -> Iterator[Check]:
@@ -119,25 +120,3 @@ def _build_restore_commands(view: ClusterView, node: Node) -> tuple[str, ...]:
     # The node's files were not read, so the commands must keep quorum even if the member does not return.
     commands, stall = node_lists.advise_reconciliation(view, (node.address,), lost=frozenset({node.address}))
     return () if stall else commands
-
-
-def _build_no_order_refusal(view: ClusterView, change: Change, *, members_after: int) -> Check:
-    todo = ""
-    if change.old is not None and change.new is None and _is_removal_stuck(view, change.old, members_after):
-        todo = f"replace the member instead: ovnswap plan replace {change.old.address} --with {find_spare_name(view)}"
-    return Check(
-        NO_ORDER,
-        preflight.REFUSED,
-        seen="no order of commands was found that makes this change without losing quorum",
-        why="the search starts from the cluster's current state",
-        todo=todo,
-    )
-
-
-def _is_removal_stuck(view: ClusterView, old: Node, members_after: int) -> bool:
-    """Return whether the rollout of a removal to two members is stuck, because the old Node was deleted.
-
-    The pod that replaced the old node's pod cannot be scheduled. Scaling down to unblock it would lose quorum.
-    """
-    has_pending_pod = any(pod.active and pod.node is None for pod in view.pods_of(CENTRAL))
-    return members_after == 2 and has_pending_pod and not lookup.has_node_object(view, old)
