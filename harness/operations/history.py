@@ -152,7 +152,8 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
     central = view.workload(CENTRAL)
     if record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0:
         obstacle = None
-    state = f"stopped: {record.said}" if record.said else "interrupted"
+    stop = "stopped at a safe point" if record.safe else "stopped"
+    state = f"{stop}: {record.said}" if record.said else "interrupted"
     state += _describe_cleanup(record)
     if obstacle is not None and (first := _advise_on_failed_nodes(record, view)):
         all_nodes = tuple(node.name for node in view.nodes)

@@ -131,7 +131,7 @@ FILES_INTACT = _declare_precondition(
 REMAINING_FILES = _declare_precondition(remaining_files.RULE, (steps.RollNextPod, steps.Remove))
 CLIENT_PORTS = _declare_precondition(
     client_ports.RULE,
-    (steps.AwaitInOrder, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
+    (steps.AwaitInOrder, steps.AwaitVoter, steps.RollNextPod, steps.Remove, steps.ConfirmEnd),
     code=("harness.runner.client_port_guard:ClientPortGuard",),
 )
 DISK_SPACE = _declare_precondition(disk_space.RULE, (*_RESTARTS, steps.Remove))

@@ -48,6 +48,7 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
 from harness.procedures.steps import (
     AwaitInOrder,
+    AwaitVoter,
     ClearFiles,
     CompareBackup,
     ConfirmEnd,
@@ -237,7 +238,7 @@ class _Walkthrough:
     def _find_pending(self, plan: Plan, step: Step, view: ClusterView, files: Callable[[str], NodeFiles]) -> str:
         """Return the condition that ``step`` is waiting for. The health checks of a change include the client ports."""
         pending = pending_condition(step, view, files)
-        if pending or plan.verb not in MEMBERSHIP_VERBS or not isinstance(step, AwaitInOrder | ConfirmEnd):
+        if pending or plan.verb not in MEMBERSHIP_VERBS or not isinstance(step, AwaitInOrder | AwaitVoter | ConfirmEnd):
             return pending
         probes = ignore_departing_member(self.probe_ports(view), plan.old.address if plan.old is not None else "")
         if unchecked := describe_unchecked_ports(view, probes):

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader, rollout_order
 from harness.cluster.addresses import host_of
+from harness.cluster.sizes import database_sizes
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_safe
 from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
@@ -374,4 +375,14 @@ class AwaitInOrder(Step):
 
     def pending(self, view: ClusterView) -> str | None:
         """Return the first health problem of nb or sb, or None if both are healthy."""
-        return next(iter(health.all_problems(view, ignore=self.down, ghosts=self.down)), None)
+        problems = health.all_problems(view, ignore=self.down, ghosts=self.down)
+        return problems[0] if problems else self._describe_download(view)
+
+    def _describe_download(self, view: ClusterView) -> str | None:
+        """Describe a restarted pod whose download of a large sb would overlap with a join, and double the stall."""
+        if database_sizes(view) is None or set(view.node_ips) <= {*self.down, *health.all_member_hosts(view)}:
+            return None
+        for pod in view.pods_of(CENTRAL):
+            if pod.ready_since is not None and 0 <= view.at - pod.ready_since < rollout_order.BRAKE:
+                return f"the ovn-northd of pod {pod.name} may still be downloading sb"
+        return None

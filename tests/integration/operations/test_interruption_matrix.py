@@ -15,14 +15,15 @@ from tests.support.operations.interruption_matrix import RESTORES, SIZES, Case, 
 from tests.support.restores.clusters import needs_ovsdb_tool
 
 ALWAYS = {
-    "replace-3-kill-start-14-resume",  # The new node has joined, and the old one is still a member.
-    "replace-5-kill-start-14-same",
-    "replace-3-kill-change-15-rollback",  # The old node is a member of only one database.
-    "replace-3-ctrl_c-change-13-nothing",
-    "replace-3-kill-rollout-1-nothing",  # Kubernetes must not restart the old member.
+    "replace-3-kill-start-17-resume",  # The new node has joined, and the old one is still a member.
+    "replace-5-kill-start-19-same",
+    "replace-3-kill-change-19-rollback",  # The old node is a member of only one database.
+    "replace-3-ctrl_c-change-15-nothing",
+    "replace-3-kill-rollout-1-nothing",  # Kubernetes must not restart a second member.
+    "remove-5-kill-rollout-2-nothing",  # Kubernetes restarts the remaining members by itself.
     "replace-3-pause-rollout-1-nothing",
     "remove-3-pause-change-7-resume",  # The run wakes up after another one has finished its change.
-    "add-3-pause-change-10-nothing",
+    "add-3-pause-change-7-nothing",
     "repair-3-kill-change-4-resume",
     "recover-3-kill-change-4-resume",
     "restore_offline-5-pause-change-3-rollback",  # The rollback closes a restore that has changed nothing.

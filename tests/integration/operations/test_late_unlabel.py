@@ -22,6 +22,8 @@ REBOOT = FaultPlan(
     (TimedFault(0, Fault(FaultKind.NODE_DOWN, (OLD,))), TimedFault(60, Fault(FaultKind.NODE_UP, (OLD,))))
 )
 EARLY_ROLLS = [(3, 1), (3, 2), *(pytest.param(5, number, marks=pytest.mark.slow) for number in range(1, 5))]
+FEWEST = guarded.PlanOptions(fewest_restarts=True)
+"""The order that restarts the members before the kick, in every cluster size."""
 
 
 def open_lab(members):
@@ -32,7 +34,7 @@ def open_lab(members):
 
 def assert_resume_finishes(lab, watch):
     lab.sleep(60.0)
-    run(lab, guarded.remove(lab.view(), OLD))
+    run(lab, guarded.remove(lab.view(), OLD, FEWEST))
     remaining = {*lab.spec.addresses()} - {lab.spec.address(OLD)}
     assert all({*health.member_hosts(lab.view(), database)} == remaining for database in DATABASES)
     assert not watch.lost
@@ -47,7 +49,7 @@ def test_removal_finishes_if_old_node_reboots(step):
                 lab.arm(REBOOT)
                 lab.sleep(1.0)
 
-        watch, plan = Watch(lab), guarded.remove(lab.view(), OLD)
+        watch, plan = Watch(lab), guarded.remove(lab.view(), OLD, FEWEST)
         assert isinstance(plan.steps[9], steps.Unlabel)
         if step in (10, 11):  # The node returns without the label, so its kubelet rejects the pod.
             with pytest.raises(StepFailed):
@@ -73,7 +75,7 @@ def test_removal_stops_and_resumes_if_rollout_replaces_old_pod_early(members, nu
 
         lab.resume = resume_with_wrong_victim
         with pytest.raises(StepFailed):
-            run(lab, guarded.remove(lab.view(), OLD))
+            run(lab, guarded.remove(lab.view(), OLD, FEWEST))
         assert lab.now() - resumed_at[-1] < 60, "the run should stop without waiting for a timeout"
         assert lab.spec.address(OLD) not in lab.view().central_pod(OLD).env["NODE_IPS"]
         assert_resume_finishes(lab, watch)
@@ -91,5 +93,5 @@ def test_removal_resumes_if_old_pod_is_deleted_while_rollout_is_paused(members, 
 
         watch = Watch(lab)
         with pytest.raises(StepFailed):
-            run(lab, guarded.remove(lab.view(), OLD), watch=delete_old_pod)
+            run(lab, guarded.remove(lab.view(), OLD, FEWEST), watch=delete_old_pod)
         assert_resume_finishes(lab, watch)

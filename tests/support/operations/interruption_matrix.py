@@ -40,12 +40,12 @@ MEMBERSHIP_VERBS = ("add", "remove", "replace")
 RESTORES = ("restore", "restore_offline")
 
 SIZES = {
-    ("add", 3): (25, 5),
-    ("add", 5): (27, 7),
+    ("add", 3): (25, 4),
+    ("add", 5): (27, 6),
     ("remove", 3): (25, 4),
-    ("remove", 5): (27, 6),
-    ("replace", 3): (31, 4),
-    ("replace", 5): (33, 6),
+    ("remove", 5): (26, 5),
+    ("replace", 3): (36, 7),
+    ("replace", 5): (40, 11),
     ("repair", 3): (5, 0),
     ("repair", 5): (5, 0),
     ("readdress", 3): (23, 4),

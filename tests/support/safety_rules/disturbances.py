@@ -32,7 +32,9 @@ SPEC = ClusterSpec(spares=1, versions=Versions((1, 30), "v1.13.15", "3.5"))
 WITHOUT_DELETION_COST = replace(SPEC, versions=Versions((1, 20), "v1.13.15", "3.5"))
 LARGE = replace(SPEC, versions=Versions((1, 30), "v1.13.15", "3.1.5"), sizes=DatabaseSizes(10, 126))
 A, B, C, D = SPEC.node_names()
-REMOVE, REPLACE = PlanRequest("guarded", "remove", C), PlanRequest("guarded", "replace", C, D)
+ADD, REMOVE = PlanRequest("guarded", "add", D), PlanRequest("guarded", "remove", C)
+REPLACE = PlanRequest("guarded", "replace", C, D, fewest_restarts=True)
+"""The order in which the new node joins in a rollout, and some pods lack a voter. It needs the most rules."""
 SAMPLE_SECONDS = 0.25
 
 HarmCheck = Callable[[], bool]
@@ -260,6 +262,11 @@ def _block_client_ports(node: str) -> Callable[[Lab], HarmCheck]:
 def _block_client_ports_at_start(lab: Lab) -> HarmCheck:
     assert lab.inject(Fault(FaultKind.CLIENT_CUT, (B,)))
     return _watch_deployment(lab)
+
+
+def _block_client_ports_of_new_node(lab: Lab) -> HarmCheck:
+    assert lab.inject(Fault(FaultKind.CLIENT_CUT, (D,)))
+    return lambda: not lab.kube.deployments[CENTRAL].paused
 
 
 def _block_client_ports_at_end(lab: Lab) -> HarmCheck:
@@ -536,6 +543,7 @@ DISTURBANCES = (
     Disturbance(safety_rules.CLIENT_PORTS, "start", REMOVE, steps.AwaitInOrder, _block_client_ports_at_start, length=5),
     Disturbance(safety_rules.CLIENT_PORTS, "roll", disturb=_block_client_ports(B), **_ROLL),
     Disturbance(safety_rules.CLIENT_PORTS, "last-pod", disturb=_block_client_ports(B), occurrence=2, **_ROLL),
+    Disturbance(safety_rules.CLIENT_PORTS, "join", ADD, steps.AwaitVoter, _block_client_ports_of_new_node, length=2),
     Disturbance(safety_rules.CLIENT_PORTS, "kick", REPLACE, steps.Remove, _block_client_ports(D)),
     Disturbance(safety_rules.CLIENT_PORTS, "end", disturb=_block_client_ports_at_end, **_END),
     Disturbance(safety_rules.DISK_SPACE, "roll", disturb=_fill_disk, **_ROLL),

@@ -11,10 +11,13 @@ import pytest
 from harness import ClusterSpec, create_cluster
 from harness.cluster import CENTRAL, DATABASES, Versions, health, nb_leader, run_record
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.cluster.sizes import DatabaseSizes
 from harness.errors import BadInput, ExitCode
 from harness.operations.history import rollback_request
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import AwaitVoter, Remove, RollNextPod, Scale, SetEnv
+from harness.rehearsal import single_run
+from harness.rehearsal.case import Case
 from harness.runner import Runner
 from tests.support.cli import ovnswap
 from tests.support.cluster_descriptions import build_cluster
@@ -143,6 +146,15 @@ def test_plan_of_large_database_states_cost_of_both_orders(size, has_note, fewes
     )
     notes = [note for note in plan.notes if "restarts 6 pods" in note and "--fewest-restarts restarts 2" in note]
     assert len(notes) == has_note
+
+
+@pytest.mark.slow
+def test_join_does_not_overlap_with_download_of_restarted_pod():
+    def measure_stall(**options):
+        spec = ClusterSpec(members=3, spares=1, sizes=DatabaseSizes(14, 140))
+        return max(single_run.run(Case(request_for("replace", 3, **options), spec, max_stall=100)).stalls)
+
+    assert measure_stall() < 1.5 * measure_stall(fewest_restarts=True)
 
 
 @pytest.mark.parametrize("fewest_restarts", [False, True])

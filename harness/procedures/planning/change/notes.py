@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.cluster import DATABASES, ClusterView, Node, placement
 from harness.cluster.costs import cluster_costs
 from harness.cluster.health import margin
+from harness.cluster.running_releases import find_deleting_release
 from harness.cluster.sizes import database_sizes
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.planning import lookup
@@ -22,7 +23,14 @@ _LISTED_ADDITION = "restart the pods one at a time with the new node's address, 
 
 
 def explain_order(view: ClusterView, change: Change, best: ChosenOrder) -> str:
-    """Explain the position of the kicks in the plan."""
+    """Explain the position of the join and the kicks in the plan."""
+    explanation = _explain_positions(view, change, best)
+    if (release := find_deleting_release(view)) and not best.lists_every_voter:
+        explanation += f". NODE_IPS is not extended first, because the leader of {release} would delete its database"
+    return explanation
+
+
+def _explain_positions(view: ClusterView, change: Change, best: ChosenOrder) -> str:
     old, adds_node = change.old, change.new is not None
     addition = _LISTED_ADDITION if best.lists_every_voter else _ADDITION
     if old is None:
