@@ -112,7 +112,7 @@ def test_abort_and_rollback_succeed_after_restore(cluster, change, title, method
 
 
 def test_restore_does_not_wait_for_pod_that_change_has_yet_to_list(cluster):
-    kill_before(cluster, "set NODE_IPS", *ADD)
+    kill_before(cluster, "set NODE_IPS", *ADD, "--fewest-restarts")
     assert not cluster.lab.view().central_pod(D).ready
     started = cluster.lab.now()
     restore(cluster)
@@ -155,7 +155,7 @@ def test_restore_is_refused_until_change_is_finished(cluster, change, title, met
 
 
 def test_offline_restore_is_refused_if_paused_deployment_has_no_pod_with_current_list(cluster):
-    kill_before(cluster, "label", *ADD)
+    kill_before(cluster, "set NODE_IPS", *ADD)
     cluster.lab.set_env("Deployment", CENTRAL, "NODE_IPS", ",".join(reversed(cluster.lab.view().node_ips)))
     assert "previous NODE_IPS" in restore(cluster, *OFFLINE, code=ExitCode.REFUSED)
     restore(cluster, *ONLINE)
@@ -168,7 +168,7 @@ def test_restore_during_change_fails_if_member_is_down_at_end(cluster, monkeypat
 
 
 def test_offline_restore_during_change_fails_if_members_differ_from_list(cluster, monkeypatch):
-    kill_before(cluster, "label", *ADD)
+    kill_before(cluster, "set NODE_IPS", *ADD)
     read_state = end_check.end_state
     monkeypatch.setattr(
         end_check, "end_state", lambda *args: replace(read_state(*args), expected=frozenset({"10.0.0.9"}))

@@ -141,7 +141,7 @@ def test_run_that_fails_to_start_leaves_nothing_to_resume(
 
 def test_resume_does_not_warn_about_files_of_joined_node(operators: Operators) -> None:
     lab = operators.lab
-    operators.killed_at("roll pod 2 of", *REPLACE)
+    operators.killed_at("confirm NODE_IPS", *REPLACE)
     assert lab.files(SPARE).databases
     done = operators.type("resume", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
