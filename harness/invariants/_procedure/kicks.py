@@ -101,6 +101,7 @@ class KickConfirmed(Invariant):
     def begin(self) -> None:
         self._pending_kicks: dict[Database, ServerEntry] = {}
         self._reported: set[Database] = set()
+        self._dropped: set[Database] = set()
 
     @property
     def has_pending_kick(self) -> bool:
@@ -120,7 +121,10 @@ class KickConfirmed(Invariant):
             if database in self._reported and is_membership_settled(act.view, database):
                 del self._pending_kicks[database]
                 continue
-            if act.what == "move_leadership" and is_membership_settled(act.view, database):
+            # A transfer unsettles the membership, but a dropped kick stays dropped for the next transfer too.
+            if is_membership_settled(act.view, database):
+                self._dropped.add(database)
+            if act.what == "move_leadership" and database in self._dropped:
                 continue
             if act.what == "kick" and act.database is not database and kicked_host(act) == host_of(kicked.address):
                 continue
@@ -136,6 +140,7 @@ class KickConfirmed(Invariant):
         if (answer is None or answer.startswith(KICK_ACCEPTED_PREFIXES)) and (kicked := kicked_server(act)) is not None:
             self._pending_kicks[act.database] = kicked
             self._reported.discard(act.database)
+            self._dropped.discard(act.database)
 
     def on_ending(self, ending: Ending) -> None:
         for database, kicked in self._pending_kicks.items():

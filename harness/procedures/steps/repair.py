@@ -337,6 +337,7 @@ class AwaitVoter(Goal):
     deadline: ClassVar[float] = 600.0
     read_only: ClassVar[bool] = True
     heading = "wait for {0.node} to become a voter"
+    changed = "NEWCOMER-LATE"
     done = "every server, including those on {0.node}, is a caught-up voter in nb and sb"
     phase = PlanPhase.RECOVER
 

@@ -138,7 +138,7 @@ def test_declined_first_change_leaves_cluster_unchanged(operators: Operators, ch
 def test_continued_run_stops_before_first_change_without_claiming_safety(
     operators: Operators, command: tuple[str, ...]
 ) -> None:
-    operators.killed_at("confirm NODE_IPS", *REPLACE)
+    operators.killed_at("confirm NODE_IPS", *REPLACE, "--fewest-restarts")  # This is not a safe point.
     before = read_state(operators)
     result = operators.type(*command, *RUN, "--step", stdin="n\n")
     assert result.exit_code == ExitCode.INTERRUPTED, result.output

@@ -218,7 +218,7 @@ def reboot(lab, node):
     ("spec", "phrases"),
     [
         (CHART_V2, set()),
-        (replace(CHART_V2, members=4), {"sb can stall"}),
+        (replace(CHART_V2, members=4), set()),
         (replace(CHART_V1, members=2), {"sb can stall"}),
         (replace(CHART_V2, members=2), {"sb can stall", "lose quorum"}),
     ],

@@ -19,7 +19,8 @@ from tests.support.operations.operators import Operators
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
-REPLACE = ("replace", LEADER, "--with", SPARE)
+REPLACE = ("replace", LEADER, "--with", SPARE, "--fewest-restarts")
+"""The order in which a pod can lack the leader of nb."""
 REMOVE = ("remove", LEADER)
 
 

@@ -223,7 +223,7 @@ def test_mutant_without_precondition_also_skips_repeated_check_inside_step() -> 
     step = mutations.make_step_keys(default_cluster.plan).index(roll) + 1
     hit = PlannedFault.parse(f"{step}:before:pause@kube-ovn-control-plane2")
     run = single_run.run(replace(default_cluster.case, hits=(hit,), mutation=f"unchecked {roll}"))
-    assert any(violation.startswith("C1: step 'roll pod 1 of 4' ") for violation in run.broken)
+    assert any(violation.startswith("C1: step 'roll pod 1 of 3' ") for violation in run.broken)
 
 
 def test_mutant_is_not_equivalent_if_confirmation_run_detects_it() -> None:

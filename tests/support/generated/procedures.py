@@ -88,7 +88,7 @@ def _to_function(recipe):
 
 
 def _build(recipe, view, nodes, options):
-    plan = getattr(guarded, recipe["verb"])(view, *nodes, options)
+    plan = getattr(guarded, recipe["verb"])(view, *nodes, replace(options, fewest_restarts=True))
     if recipe["original"] == "documented":
         plan = getattr(documented, recipe["verb"])(view, *nodes)
     edited = list(plan.steps)

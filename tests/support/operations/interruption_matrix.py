@@ -49,7 +49,7 @@ SIZES = {
     ("repair", 3): (5, 0),
     ("repair", 5): (5, 0),
     ("readdress", 3): (23, 4),
-    ("readdress", 5): (25, 6),
+    ("readdress", 5): (30, 5),
     ("recover", 3): (20, 0),
     ("recover", 5): (29, 0),
     ("restore", 3): (7, 0),

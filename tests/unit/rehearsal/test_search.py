@@ -285,3 +285,12 @@ def test_addition_does_not_roll_crashed_member_instead_of_new_node() -> None:
     case = Case(PlanRequest("guarded", "add", SPARE), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=1)
     summary = rehearse(case, f"1:before:crash@{FIRST}")
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("done",))
+
+
+@pytest.mark.slow
+def test_transfers_after_dropped_kick_are_not_violation() -> None:
+    """The repeated kick first moves both leaders, and the first transfer unsettles the membership of nb."""
+    first, second, _, spare = ClusterSpec(spares=1).node_names()
+    case = Case(PlanRequest("guarded", "replace", first, spare), ClusterSpec(spares=1))
+    summary = rehearse(case, f"{step(case, 'confirm NODE_IPS of ovn-central') - 1}:during:one-way@{second}")
+    assert summary.verdict is Verdict.DONE, summary.reasons
