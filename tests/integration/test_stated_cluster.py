@@ -74,8 +74,8 @@ def plan_lab(node: str, *options: str) -> tuple[str, str, int]:
 def rehearse_lab(*arguments: str) -> tuple[str, str, int]:
     """Return the releases and the number of members of a single rehearsal of a removal."""
     run = json.loads(succeed("rehearse", *arguments, "-o", "json").stdout)
-    members = re.search(r"roll pod 1 of (\d)", json.dumps(run))[1]
-    return run["releases"]["kubeOvn"], run["releases"]["kubernetes"], int(members)
+    remaining = re.search(r"scale ovn-central to (\d)", json.dumps(run))[1]
+    return run["releases"]["kubeOvn"], run["releases"]["kubernetes"], int(remaining) + 1
 
 
 def inject_fault(node: str, *options: str) -> tuple[str, str, int]:
