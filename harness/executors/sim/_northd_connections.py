@@ -222,9 +222,12 @@ class NorthdConnections:
         self.last_holder = holder or self.last_holder
         is_steady = is_steady and not any(queue.has_unresponsive_client for queue in self._queues.values())
         self._steady_state = state if is_steady and holder is not None else None
-        if holder is None or holder not in running or holder.is_paused:
+        return holder is not None and self._is_working(holder, now)
+
+    def _is_working(self, holder: SimulatedContainer, now: float) -> bool:
+        if holder not in self._sessions or holder.is_paused:
             return False
-        nb, sb = running[holder]
+        nb, sb = self._sessions[holder]
         return nb.is_usable and sb.is_usable and self._has_recomputed(now, nb, sb)
 
     def _update_queues(self, now: float) -> None:

@@ -46,6 +46,10 @@ def record_transfer(context: RunContext, act: OperatorAction) -> None:
         context.outages.needless_transfers[node.address] = act.at
 
 
+def _does_any_follow(outages: Sequence[ServerOutage], transfers: Mapping[str, float]) -> bool:
+    return any(_follows_transfer(outage, transfers) for outage in outages)
+
+
 def _follows_transfer(outage: ServerOutage, transfers: Mapping[str, float]) -> bool:
     """Return whether the leader checker can have caused ``outage`` after one of ``transfers``."""
     transferred_at = transfers.get(outage.host)
@@ -61,9 +65,9 @@ def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages
     if Standing(loss.members, frozenset(loss.members) - stopped_by_fault).margin < 0:
         return True  # No procedure could have kept quorum.
     own_stops = [outage for outage in new_outages if outage.host not in stopped_by_fault]
-    if any(_follows_transfer(outage, context.outages.stall_transfers) for outage in own_stops):
+    if _does_any_follow(own_stops, context.outages.stall_transfers):
         return True  # A brief quorum loss is the smaller harm.
-    if any(_follows_transfer(outage, context.outages.needless_transfers) for outage in own_stops):
+    if _does_any_follow(own_stops, context.outages.needless_transfers):
         return False
     requests = [outage.request for outage in own_stops if outage.request]
     if not requests and _had_partition_cost_quorum(context, loss, new_outages):
@@ -75,9 +79,12 @@ def is_loss_caused_by_fault(context: RunContext, loss: QuorumSample, new_outages
             continue  # The procedure stopped another server although it could know that this one was down.
         if outage.host in stopped_by_fault or _is_kept_down_by_fault(context, outage, decided_at):
             exempt.append(outage.host)
-    # A server that lost its files rejoins with a new ID. Its old ID is still a member, which the fault took down.
-    stale_members = sum(loss.members.count(host) - 1 for host in context.forgiven.intersection(loss.members))
-    return loss.with_running(exempt).margin + stale_members >= 0
+    return loss.with_running(exempt).margin + _count_stale_members(context, loss) >= 0
+
+
+def _count_stale_members(context: RunContext, loss: QuorumSample) -> int:
+    """Count the old IDs of the servers that lost their files and rejoined. A fault took those members down."""
+    return sum(loss.members.count(host) - 1 for host in context.forgiven.intersection(loss.members))
 
 
 class UnnoticedFailures:

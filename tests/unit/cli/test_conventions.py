@@ -17,7 +17,7 @@ from harness.cli.commands.gate import _split_arguments
 from harness.cli.options import verbs
 from harness.errors import BadInput, ExitCode
 from tests.support.cli import OLD_NODE, PAGE, SIM, TEXT, error_message, error_of, ovnswap, start_process
-from tests.support.messages import labeled, mentions, numbers_in
+from tests.support.messages import labeled, mentions
 
 
 @pytest.mark.parametrize("shell", completion.SHELLS)
@@ -83,7 +83,9 @@ def test_short_plan_covers_every_step_in_phases() -> None:
     steps = re.findall(r"(?m)^(\d+) .* (yes|NO) ", verbose)
     phases = re.findall(r"(?m)^(\d+)-(\d+) .* (check|prepare|roll|kick|clean up): ", short)
     assert [n for first, last, _ in phases for n in range(int(first), int(last) + 1)] == [int(n) for n, _ in steps]
-    assert numbers_in(labeled(short, "stop")[0]) == [int(number) for number, safe in steps if safe == "NO"]
+    ranges = re.findall(r"(\d+)(?:-(\d+))?", labeled(short, "stop")[0])
+    unsafe = [number for first, last in ranges for number in range(int(first), int(last or first) + 1)]
+    assert unsafe == [int(number) for number, safe in steps if safe == "NO"]
 
 
 @pytest.mark.parametrize(("name", "next_command"), [("p.json", "ovnswap apply {} --backend kube"), ("p.sh", "sh {}\n")])

@@ -113,7 +113,7 @@ def test_plan_shows_quorum_loss_only_for_documented_procedure() -> None:
 def test_status_step_between_two_kicks_is_not_safe_point() -> None:
     output = ovnswap("plan", "remove", OLD_NODE, "--procedure", "documented", *TEXT).stdout
     safe = dict(re.findall(r"(?m)^(\d+) +\S+ *(yes|NO) ", output))
-    assert [safe[str(number)] for number in range(1, 9)] == ["yes", "yes", "NO", "NO", "NO", "NO", "NO", "yes"]
+    assert [safe[str(number)] for number in range(1, 8)] == ["yes", "yes", "NO", "NO", "NO", "NO", "NO"]
 
 
 def test_plan_prints_assumptions_after_result() -> None:

@@ -31,6 +31,7 @@ UNREPORTED = {
     """,
     "they prepare a cluster before a run": "choose_leader readdress retry_write",
     "no property depends on which ovn-northd is active": "control_northd reconnect_sb_clients",
+    "it only calls pause, which is reported": "pause_held_rollout",
     "it is the transport of reported methods, and is not part of the executor interface": "send_command",
 }
 

@@ -43,8 +43,10 @@ def add_and_update_clients_late(view, node):
     return replace(plan, steps=(*others[:-1], steps.Sleep(30), *updates, others[-1]))
 
 
-def add_without_waiting_for_pod(view, node):
-    return _without(_without(from_steps.add(view, node), steps.AwaitPodOn), steps.AwaitClients)
+def add_after_restarts(view, node):
+    plan = from_steps.add(view, node)
+    update = next(step for step in plan.steps if getattr(step, "variable", "") == "NODE_IPS")
+    return replace(plan, steps=(update, steps.RolloutStatus("Deployment", steps.CENTRAL), *plan.steps))
 
 
 def add_without_confirming(view, node):
@@ -137,7 +139,7 @@ def test_long_stall_fails_run_with_limit_that_property_states() -> None:
 
 
 def test_restart_with_two_voters_names_steps_of_addition() -> None:
-    fix = _run(add_without_waiting_for_pod).explanation.fix
+    fix = _run(add_after_restarts).explanation.fix
     assert f"PauseRollout, AwaitPodOn, RollNextPod; ovnswap explain {remedies.ADDITION_SECTION}" in fix
 
 

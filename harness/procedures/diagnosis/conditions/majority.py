@@ -406,6 +406,18 @@ def detect_missing_connection(view: ClusterView, files: Files) -> Iterator[Check
                 )
 
 
+def _choose_transfer(
+    view: ClusterView, leaders: dict[Database, str], lists: list[tuple[str, ...]]
+) -> tuple[Database, bool]:
+    """Return the database whose leader the fewest pods list, and whether its transfer is safe."""
+    database = min(leaders, key=lambda db: sum(leaders[db] in listed for listed in lists))
+    if is_transfer_safe(view, (leaders[database],)):
+        return database, True
+    if can_end_stall(view):
+        return Database.NB, True  # A quorum loss after this transfer ends by itself.
+    return database, False
+
+
 @condition("no-northd", blocks_plans=False)
 def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     """Warn if no ovn-northd can reach both leaders, because no Ready pod lists both of them in its NODE_IPS.
@@ -425,11 +437,7 @@ def detect_missing_northd(view: ClusterView, files: Files) -> Iterator[Check]:
     hosts = {host for _, host in leaders.values()}
     if any(hosts <= set(listed) for listed in lists):
         return
-    # Suggest a transfer away from the leader that fewer pods list in their NODE_IPS.
-    database = min(leaders, key=lambda db: sum(leaders[db][1] in listed for listed in lists))
-    is_safe = is_transfer_safe(view, (leaders[database][1],))
-    if not is_safe and can_end_stall(view):
-        database, is_safe = Database.NB, True  # A quorum loss after this transfer ends by itself.
+    database, is_safe = _choose_transfer(view, {db: host for db, (_, host) in leaders.items()}, lists)
     node, host = leaders[database]
     command = f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership"
     led = " and ".join(f"{db} on {name}" for db, (name, _) in leaders.items())
