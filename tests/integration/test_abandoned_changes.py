@@ -23,8 +23,6 @@ from harness.procedures.steps import Remove
 
 T = TypeVar("T")
 
-pytestmark = pytest.mark.ovn(backends=["sim"])  # Only the simulator can be forked.
-
 DELETING_RELEASE = "v1.16.1"
 """A release on which the members have to change before the pods list them."""
 RELEASES = {
@@ -33,7 +31,7 @@ RELEASES = {
     DELETING_RELEASE: Versions((1, 34), DELETING_RELEASE, "3.5.4"),
 }
 LASTING_SECONDS = 300
-"""The time after which a stall counts as lasting. It exceeds the 120 s for which a silent ovn-northd keeps its lock."""
+"""The time after which a stall counts as lasting. It exceeds the 120 s for which a lost ovn-northd keeps its lock."""
 STEADY_SECONDS, MAX_STEADY_GAP = 30, 5
 MAX_TRANSFERS = 40
 LOST = "is lost"
@@ -152,16 +150,14 @@ def list_cases() -> list[object]:
     cases = [
         (verb, size, release) for verb in ("add", "replace", "remove") for size in (3, 4, 5) for release in RELEASES
     ]
-    return [pytest.param(*case, marks=() if case in quick else pytest.mark.slow) for case in cases]
+    return [pytest.param(*case, marks=pytest.mark.core if case in quick else pytest.mark.slow) for case in cases]
 
 
 @pytest.mark.parametrize(("verb", "members", "release"), list_cases())
-def test_abandoned_change_stalls_only_after_steps_that_plan_warns_about(
-    ovn_backend, verb, members, release, record_property
-):
+def test_abandoned_change_stalls_only_after_steps_that_plan_warns_about(verb, members, release, record_property):
     spec = ClusterSpec(members=members, spares=1, versions=RELEASES[release])
     *_, old, new = spec.node_names()
-    with closing(create_cluster(ovn_backend, spec, Tape(seed=members))) as cluster:
+    with closing(create_cluster("sim", spec, Tape(seed=members))) as cluster:
         view = cluster.view()
         nodes = {"add": (new,), "replace": (old, new), "remove": (old,)}[verb]
         plan = getattr(procedures.guarded, verb)(view, *nodes)
