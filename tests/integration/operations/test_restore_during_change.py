@@ -24,6 +24,8 @@ A, B, C, D = SPEC.node_names()
 ADD, REMOVE, REPLACE = ("add", D), ("remove", B), ("replace", B, "--with", D)
 FINAL_MEMBERS = {ADD: {A, B, C, D}, REMOVE: {A, C}, REPLACE: {A, C, D}}
 ONLINE, OFFLINE = (), ("--offline",)
+# The default order lists a node long before it joins, and an offline restore is refused in that state.
+ORDER = {ONLINE: (), OFFLINE: ("--fewest-restarts",)}
 CHECK = "UNFINISHED-CHANGE"
 CLEAR_OLD_NODE = f"clear the files on {B}"
 
@@ -86,7 +88,7 @@ def assert_finished(cluster, members):
     ],
 )
 def test_restore_warns_and_succeeds_and_resume_finishes_change(cluster, change, title, method):
-    kill_before(cluster, title, *change)
+    kill_before(cluster, title, *change, *ORDER[method])
     output = restore(cluster, *method)
     before_steps, summary = output.split("done: restore")
     assert f"warn {CHECK}" in before_steps
@@ -104,7 +106,7 @@ def test_restore_warns_and_succeeds_and_resume_finishes_change(cluster, change, 
     ("change", "title", "method"), [(ADD, "roll pod 2", ONLINE), (REPLACE, "roll pod 3 of 3", OFFLINE)]
 )
 def test_abort_and_rollback_succeed_after_restore(cluster, change, title, method):
-    kill_before(cluster, title, *change)
+    kill_before(cluster, title, *change, *ORDER[method])
     assert "to roll back: ovnswap abort --rollback" in restore(cluster, *method)
     run(cluster, "abort")
     run(cluster, "abort", "--rollback")
@@ -120,7 +122,7 @@ def test_restore_does_not_wait_for_pod_that_change_has_yet_to_list(cluster):
 
 
 def test_resume_finishes_interrupted_restore_and_then_change(cluster):
-    kill_before(cluster, "roll pod 3 of 3", *REPLACE)
+    kill_before(cluster, "roll pod 3 of 3", *REPLACE, *ORDER[OFFLINE])
     kill_before(cluster, "bootstrap", "restore", cluster.backup, *OFFLINE)
     assert "is still unfinished" in run(cluster, "resume")
     run(cluster, "resume")
@@ -128,7 +130,7 @@ def test_resume_finishes_interrupted_restore_and_then_change(cluster):
 
 
 def test_change_resumes_after_repeated_offline_restores(cluster):
-    kill_before(cluster, "roll pod 3 of 3", *REPLACE)
+    kill_before(cluster, "roll pod 3 of 3", *REPLACE, *ORDER[OFFLINE])
     restore(cluster, *OFFLINE)
     restore(cluster, *OFFLINE)
     result = json.loads(
@@ -142,7 +144,13 @@ def test_change_resumes_after_repeated_offline_restores(cluster):
 
 @pytest.mark.parametrize(
     ("change", "title", "method"),
-    [(REPLACE, "from nb", OFFLINE), (REPLACE, "from sb", ONLINE), (REMOVE, "from nb", ONLINE)],
+    [
+        (ADD, "label", OFFLINE),
+        (REPLACE, "roll pod 2 of 3", OFFLINE),
+        (REPLACE, "from nb", OFFLINE),
+        (REPLACE, "from sb", ONLINE),
+        (REMOVE, "from nb", ONLINE),
+    ],
 )
 def test_restore_is_refused_until_change_is_finished(cluster, change, title, method):
     kill_before(cluster, title, *change)
