@@ -176,6 +176,9 @@ def remove_first_node(operators, *options):
 @pytest.mark.parametrize("procedure", ["guarded", "documented"])
 def test_summary_names_no_member_if_only_steps_stop_them(lab, tmp_path, monkeypatch, verb, procedure):
     options = ("--procedure", procedure, "--yes", "--no-write-probe", "-o", "json")
+    if procedure == "documented":
+        # The preflight checks refuse this procedure unless its stall is accepted.
+        options += ("--accept-stall", "--pace", "15")
     result = Operators(lab, tmp_path, monkeypatch).type("apply", *verb, *options)
     run = json.loads(result.stdout)
     assert len(run["steps"]) > 5, result.output
