@@ -25,7 +25,7 @@ def give_lock_to(lab: LabExecutor, holder: str) -> None:
 
 
 def give_lock_to_follower(lab: LabExecutor) -> str:
-    """Give the lock to the last member that leads neither database, and return that node."""
+    """Give the lock to the last member that is the leader of neither database, and return that node."""
     leaders = {leader(lab, database) for database in DATABASES}
     holder = [node for node in labelled_nodes(lab) if node not in leaders][-1]
     give_lock_to(lab, holder)
