@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from enum import IntEnum
+from enum import Enum, IntEnum
 
 
 class ExitCode(IntEnum):
@@ -31,15 +31,17 @@ class OvnswapError(Exception):
     """The base class of user-facing errors.
 
     ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix or the next command to run.
+    ``kind`` identifies the problem for a caller that handles it specially. It is neither printed nor stored.
     """
 
     exit_code: ExitCode = ExitCode.FAILED
 
-    def __init__(self, seen: str, *, why: str = "", todo: str = "") -> None:
+    def __init__(self, seen: str, *, why: str = "", todo: str = "", kind: Enum | None = None) -> None:
         super().__init__(seen)
         self.seen = seen
         self.why = why
         self.todo = todo
+        self.kind = kind
 
     def __str__(self) -> str:
         return " ".join(

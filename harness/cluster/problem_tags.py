@@ -25,8 +25,6 @@ class ProblemKind(Enum):
     """A pod is not Ready, and ``Pod.reason`` includes the cause that was found in the pod's log."""
     NOT_QUERIED = auto()
     """Servers were not queried, and are assumed to be up because other servers have heard from them."""
-    NODE_NOT_FOUND = auto()
-    """The cluster view has no node with the requested name."""
     QUORUM_LOST = auto()
     """A database lost quorum while a script ran."""
     DATABASE_DELETED = auto()

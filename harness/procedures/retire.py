@@ -10,14 +10,12 @@ from dataclasses import replace
 
 from harness.cluster import ClusterView
 from harness.cluster.addresses import is_ip
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import NothingToDo
 from harness.procedures.membership import PlanOptions, plan_removal
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
-from harness.util.tagged_text import tag
 
 CONTROL_PLANE_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
@@ -29,7 +27,7 @@ def plan_retirement(view: ClusterView, name: str, options: PlanOptions) -> Plan:
     """
     if not is_ip(name) and view.node(name) is None:
         todo = "if its Node was deleted while it was a member, specify its IP address instead"
-        raise NothingToDo(tag(f"node {name} not found", ProblemKind.NODE_NOT_FOUND), todo=todo)
+        raise NothingToDo(f"node {name} not found", todo=todo, kind=lookup.LookupFailure.NODE_NOT_FOUND)
     node = lookup.find_old_node(view, name)
     try:
         plan = plan_removal(view, name, replace(options, forgotten=True))

@@ -95,7 +95,7 @@ from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
 from harness.util.signals import stop_on_signals
-from harness.util.tagged_text import has_tag, tag
+from harness.util.tagged_text import has_tag
 
 FAULTS = tuple(name for name, fault in catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
@@ -416,7 +416,7 @@ def require_changes(path: Path, calm: ScriptRun) -> None:
         advice = f"correct the command with this error; {_STATE_INPUTS}" if calm.last_error else _STATE_INPUTS
         todo = suggest_stubs(calm.missing_programs) or ("" if is_playbook else advice)
         seen = f"{path} made no changes to the lab's cluster and {ending}"
-        raise BadInput(tag(seen, RunbookProblem.NO_EFFECT) if calm.code == 0 else seen, why=why, todo=todo)
+        raise BadInput(seen, why=why, todo=todo, kind=RunbookProblem.NO_EFFECT if calm.code == 0 else None)
 
 
 def build_script_case(

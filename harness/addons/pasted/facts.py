@@ -38,7 +38,6 @@ from harness.cluster.raft_status import classify_error
 from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput, Refused
 from harness.procedures.steps.command_lines import query_all_statuses
-from harness.util.tagged_text import tag
 from harness.util.terminal_text import plain
 
 T = TypeVar("T")
@@ -351,7 +350,7 @@ def _find_server_error(text: Text) -> tuple[InputLocation, str]:
     if is_cluster_file(text.content):
         todo = "fix the error that collect.sh printed, then run it again"
         why = "collect.sh exited before it saved any data"
-        raise BadInput(tag(problem, InputProblem.COLLECTION_FAILED), why=why, todo=todo)
+        raise BadInput(problem, why=why, todo=todo, kind=InputProblem.COLLECTION_FAILED)
     if (logged := next((line.strip() for line in lines[:MAX_ERROR_SEARCH_LINES] if is_ovs_log_line(line)), "")) != "":
         why = f"it is a log, which shows past events instead of the current state: {logged[:120]}"
         raise BadInput(problem, why=why, todo=PASTE_ADVICE)

@@ -26,7 +26,6 @@ from harness.addons.pasted.truncation import TrimmedInput, trim_truncated
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.errors import BadInput, Refused
 from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
-from harness.util.tagged_text import has_tag
 
 __all__ = ["KnownCluster", "Text", "Unread", "gather_facts", "read_cluster"]
 
@@ -141,7 +140,7 @@ def _gather_facts(texts: Sequence[Text], *, partly: bool) -> PastedFacts:
     try:
         facts = gather_facts(texts)
     except BadInput as error:
-        if has_tag(error.seen, InputProblem.COLLECTION_FAILED):
+        if error.kind is InputProblem.COLLECTION_FAILED:
             raise Refused(error.seen, why=error.why, todo=error.todo) from None
         raise
     if facts.other_system is not None and not partly:
@@ -155,7 +154,7 @@ def _handle_merge_error(
     """Return a cluster that reports ``error`` as a finding, or raise the error that the user should see."""
     if facts.strangers:  # The unrecognized input was probably meant to provide the missing data.
         raise facts.strangers[0][1] from None
-    if partly and (is_collected or has_tag(error.seen, InputProblem.CONFLICT)):
+    if partly and (is_collected or error.kind is InputProblem.CONFLICT):
         return describe_unexplained(facts, namespace, error)
     if is_collected:
         raise Refused(error.seen, why=explain_error(facts, error), todo=error.todo) from None

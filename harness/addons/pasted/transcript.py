@@ -18,7 +18,6 @@ from harness.addons.pasted.line_prefixes import strip_common_prefixes
 from harness.cluster import Database
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
-from harness.util.tagged_text import tag
 from harness.util.terminal_text import plain
 
 _STATUS_QUERY = re.compile(r"status OVN_(?:North|South)bound$")
@@ -27,7 +26,7 @@ _CLOSING = {"{": "}", "[": "]"}
 
 
 class InputProblem(Enum):
-    """A tag for the message of an input error."""
+    """The ``kind`` of an input error."""
 
     CONFLICT = auto()
     COLLECTION_FAILED = auto()
@@ -71,7 +70,7 @@ class InputLocation:
 
     def conflict(self, seen: str, *, why: str = "", todo: str = "") -> BadInput:
         """Return an error for well-formed values that contradict each other. ``status`` reports it as a finding."""
-        return BadInput(tag(f"{self}: {seen}", InputProblem.CONFLICT), why=why, todo=todo)
+        return BadInput(f"{self}: {seen}", why=why, todo=todo, kind=InputProblem.CONFLICT)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from enum import Enum, auto
 
 
 class ReadFailure(Enum):
-    """The reason why a runbook could not be read. It is attached as a tag to the error's problem text (``seen``)."""
+    """The reason why a runbook could not be read. It is the ``kind`` of the error."""
 
     NO_CHANGING_COMMANDS = auto()
     """The file is text, but none of its commands changes a cluster."""
@@ -24,7 +24,7 @@ class ReadFailure(Enum):
     DELETE_WITHOUT_KICK = auto()
     """The file deletes a node and never kicks it."""
     UNKNOWN_PURPOSE = auto()
-    """No command kicks or labels a node, so the procedure cannot be identified."""
+    """No command kicks or labels a node, so the procedure cannot be identified. Every line was recognized."""
 
 
 class RunbookProblem(Enum):

@@ -50,7 +50,6 @@ from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Kick, ShowStatus, Step
-from harness.util.tagged_text import tag
 
 __all__ = [
     "UNKNOWN_PURPOSE_REASON",
@@ -200,26 +199,17 @@ def read_runbook(
     _check_playbook(name, text, procedures)
     if not any(map(detect.reaches_cluster, texts)):
         if suggest_sandbox(name, text) and detect.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
-            problem = tag(
-                f"{name} is a program whose commands cannot be determined without running it",
-                ReadFailure.OPAQUE_PROGRAM,
-            )
-            raise BadInput(problem, todo=_sandbox_advice(name))
+            problem = f"{name} is a program whose commands cannot be determined without running it"
+            raise BadInput(problem, todo=_sandbox_advice(name), kind=ReadFailure.OPAQUE_PROGRAM)
         if unclear and detect.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
             raise _not_understood_error(name, unclear)
         what = "has no kubectl or OVN commands" if texts else "has no commands"
         todo = "pass a document or script that contains commands (see ovnswap explain documents)"
-        problem = tag(f"{name} is not a runbook: it {what}", ReadFailure.NO_CHANGING_COMMANDS)
-        raise _check_read_only(source_file.NotARunbook(problem, todo=todo), name, text)
+        problem = f"{name} is not a runbook: it {what}"
+        error = source_file.NotARunbook(problem, todo=todo, kind=ReadFailure.NO_CHANGING_COMMANDS)
+        raise _check_read_only(error, name, text)
     if not commands:
-        first = unclear[0]
-        problem = (
-            f"{name}:{first.line}: no command in this file is understood ({len(unclear)} found), starting with: "
-            f"{first.text[:80]}"
-        )
-        raise BadInput(
-            tag(problem, ReadFailure.NO_RECOGNIZED_COMMAND), todo=f"expected {first.expected}{suggest_sandbox(name)}"
-        )
+        raise _no_recognized_command_error(name, unclear)
     if not procedures:
         raise _check_read_only(_unknown_purpose_error(name, commands, unclear), name, text)
     runbooks = []
@@ -279,9 +269,10 @@ def _check_playbook(name: str, text: str, procedures: Sequence[ProcedureSection]
     """Raise :class:`UnreachedChanges` for a playbook that changes the cluster, but that only a run can evaluate."""
     if not procedures and (tasks := find_changing_tasks(Path(name), text)):
         raise UnreachedChanges(
-            tag(f"{name} has tasks that change the cluster but were not tested", ReadFailure.UNREACHED_CHANGES),
+            f"{name} has tasks that change the cluster but were not tested",
             why=describe_lines(tasks),
             todo="make sure that Ansible can run them in the sandbox (see ovnswap explain sandbox)",
+            kind=ReadFailure.UNREACHED_CHANGES,
         )
 
 
@@ -292,9 +283,10 @@ def _check_read_only(error: BadInput, name: str, text: str) -> BadInput:
     """
     if isinstance(error, source_file.NotARunbook) and (commands := find_changing_commands(Path(name), text)):
         return UnreachedChanges(
-            tag(f"{name} has commands that change the cluster but did not run", ReadFailure.UNREACHED_CHANGES),
+            f"{name} has commands that change the cluster but did not run",
             why=describe_lines(commands),
             todo=advise_reaching(Path(name), commands[0]),
+            kind=ReadFailure.UNREACHED_CHANGES,
         )
     return error
 
@@ -506,7 +498,17 @@ def _not_understood_error(name: str, unclear: Sequence[UnrecognizedLine]) -> Bad
     first = unclear[0]
     more = f" (and {len(unclear) - 1} more)" if len(unclear) > 1 else ""
     seen = f"{name}:{first.line}: not understood: {first.text[:120]}{more}"
-    return BadInput(tag(seen, ReadFailure.UNRECOGNIZED_LINE), todo=f"expected {first.expected}{suggest_sandbox(name)}")
+    return BadInput(seen, todo=f"expected {first.expected}{suggest_sandbox(name)}", kind=ReadFailure.UNRECOGNIZED_LINE)
+
+
+def _no_recognized_command_error(name: str, unclear: Sequence[UnrecognizedLine]) -> BadInput:
+    first = unclear[0]
+    return BadInput(
+        f"{name}:{first.line}: no command in this file is understood ({len(unclear)} found), starting with: "
+        f"{first.text[:80]}",
+        todo=f"expected {first.expected}{suggest_sandbox(name)}",
+        kind=ReadFailure.NO_RECOGNIZED_COMMAND,
+    )
 
 
 def suggest_sandbox(name: str, text: str = "") -> str:
@@ -525,23 +527,21 @@ def _unknown_purpose_error(
 ) -> BadInput:
     """Return the error for a file whose purpose is unknown because it neither kicks nor labels a node."""
     if not unclear and all(call.verb in (*READ_ONLY_VERBS, "backup", "sleep") for call in commands):
-        seen = tag(
-            f"{name} is not a runbook: it only reads the cluster's state or creates backups",
-            ReadFailure.NO_CHANGING_COMMANDS,
-        )
         return source_file.NotARunbook(
-            seen,
+            f"{name} is not a runbook: it only reads the cluster's state or creates backups",
             why="no command that ran changes the cluster",
             todo=f"there is nothing to check{suggest_sandbox(name)}",
+            kind=ReadFailure.NO_CHANGING_COMMANDS,
         )
     deleted = next((call for call in commands if call.verb == "forget"), None)
     if deleted and not any(APPLIES_CHANGE.search(call.text) for call in commands):
-        seen = tag(f"{name}:{deleted.line}: a node is deleted but never kicked", ReadFailure.DELETE_WITHOUT_KICK)
+        seen = f"{name}:{deleted.line}: a node is deleted but never kicked"
         why = (
             "if the node runs ovn-central, it remains a dead member of nb and sb. Deleting any other node does "
             "not affect them"
         )
-        return BadInput(seen, why=why, todo="to remove an ovn-central node, run ovnswap plan remove NODE")
+        todo = "to remove an ovn-central node, run ovnswap plan remove NODE"
+        return BadInput(seen, why=why, todo=todo, kind=ReadFailure.DELETE_WITHOUT_KICK)
     none = "the only recognized command does not kick or label a node"
     if len(commands) > 1:
         none = f"none of the {len(commands)} recognized commands kicks or labels a node"
@@ -549,11 +549,10 @@ def _unknown_purpose_error(
     if unclear:
         lines = f"{len(unclear)} other commands are" if len(unclear) > 1 else "one other command is"
         seen += f", and {lines} not understood, starting at line {unclear[0].line}: {unclear[0].text[:80]}"
-        seen = tag(seen, ReadFailure.UNRECOGNIZED_LINE)
-    todo = f"see ovnswap explain supported-commands{suggest_sandbox(name)}"
-    if unclear:
         todo = f"expected {unclear[0].expected}{suggest_sandbox(name)}"
-    return BadInput(tag(seen, ReadFailure.UNKNOWN_PURPOSE), why=UNKNOWN_PURPOSE_REASON, todo=todo)
+        return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNRECOGNIZED_LINE)
+    todo = f"see ovnswap explain supported-commands{suggest_sandbox(name)}"
+    return BadInput(seen, why=UNKNOWN_PURPOSE_REASON, todo=todo, kind=ReadFailure.UNKNOWN_PURPOSE)
 
 
 def _bind_procedure(

@@ -170,13 +170,12 @@ def _read_or_run(
             and all(result.level != ERROR or result.rule in PREDICTING_RULES for result in findings)
         ):
             should_run, primary, node = True, procedures[0], procedures[0].node.name
-    elif has_tag(parse_error.seen, ReadFailure.NO_CHANGING_COMMANDS):
+    elif parse_error.kind is ReadFailure.NO_CHANGING_COMMANDS:
         should_run = is_program and programs.calls_other_files(file)
     elif is_program:
-        should_run = has_tag(parse_error.seen, *ReadFailure) or bool(arguments)
+        should_run = isinstance(parse_error.kind, ReadFailure) or bool(arguments)
     else:
-        is_recognized = not has_tag(parse_error.seen, ReadFailure.UNRECOGNIZED_LINE)
-        should_run = is_recognized and has_tag(parse_error.seen, ReadFailure.UNKNOWN_PURPOSE)
+        should_run = parse_error.kind is ReadFailure.UNKNOWN_PURPOSE
     if (
         should_run
         and (source.files or source.backend == "sim")
@@ -196,7 +195,7 @@ def _read_or_run(
             kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), [base.versions.kube_ovn]
         except BadInput as error:
-            if not (isinstance(parse_error, source_file.NotARunbook) and has_tag(error.seen, RunbookProblem.NO_EFFECT)):
+            if not (isinstance(parse_error, source_file.NotARunbook) and error.kind is RunbookProblem.NO_EFFECT):
                 print_message(f"note: the file is only analyzed, not run: {error}")
     if parse_error is not None:
         raise parse_error

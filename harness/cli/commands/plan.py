@@ -23,13 +23,13 @@ from harness.cli.output import AS_YAML, check_writable, print_message, show, wri
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
 from harness.cluster import ClusterView, Fact, Versions
 from harness.cluster.lab_versions import select_lab_versions
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode
 from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.planning.lookup import LookupFailure
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
@@ -39,7 +39,6 @@ from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
 from harness.util.quoting import quote_path
-from harness.util.tagged_text import has_tag
 
 FORMATS = ("table", "json", "sh", "md")
 
@@ -152,7 +151,7 @@ def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: Cluste
                 return add_port_preview(new_plan, snapshot.view, executor)
         return build_plan_with_remedies(request, snapshot.view, (snapshot.files or {}).get)
     except BadInput as error:
-        if not has_tag(error.seen, ProblemKind.NODE_NOT_FOUND):
+        if error.kind is not LookupFailure.NODE_NOT_FOUND:
             raise
         if source.unnamed:
             raise source.missing_cluster_error(

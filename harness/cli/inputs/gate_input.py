@@ -56,7 +56,6 @@ from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.report.rehearsal_parts.brief import format_first_failure
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import has_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +184,7 @@ def load_input(name: str, options: GateOptions) -> GateInput:
         subjects = load_subjects(name, options)
     except BadInput as error:
         has_no_commands = isinstance(error, NotARunbook) and not (is_executable and programs.calls_other_files(name))
-        needs_execution = has_tag(error.seen, ReadFailure.UNRECOGNIZED_LINE, ReadFailure.UNKNOWN_PURPOSE)
+        needs_execution = error.kind in (ReadFailure.UNRECOGNIZED_LINE, ReadFailure.UNKNOWN_PURPOSE)
         if has_no_commands or not (is_executable or needs_execution):
             raise
         parse_error = error

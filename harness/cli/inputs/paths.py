@@ -69,4 +69,4 @@ def suggesting_path(names: Iterable[str]) -> Iterator[None]:
         if name is None:
             raise
         todo = f"to read {name} as input, write ./{name}; otherwise {error.todo}"
-        raise BadInput(error.seen, why=error.why, todo=todo) from None
+        raise BadInput(error.seen, why=error.why, todo=todo, kind=error.kind) from None

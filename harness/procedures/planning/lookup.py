@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import re
+from enum import Enum, auto
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, Workload, health
 from harness.cluster.addresses import is_ip, split_list
-from harness.cluster.problem_tags import ProblemKind
 from harness.errors import BadInput
 from harness.procedures.plan import Target
-from harness.util.tagged_text import has_tag, tag
 
 _NODE_NAME = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
+
+
+class LookupFailure(Enum):
+    """The ``kind`` of an error from a lookup."""
+
+    NODE_NOT_FOUND = auto()
+    """The cluster view has no node with the requested name."""
 
 
 def find_node(view: ClusterView, name: str) -> Node:
@@ -42,7 +48,7 @@ def find_node(view: ClusterView, name: str) -> Node:
             f"invalid node name {name!r}", why="only lowercase letters, digits, '-' and '.' are allowed", todo=todo
         )
     known = ", ".join(sorted(candidate.name for candidate in view.nodes)) or "none"
-    raise BadInput(tag(f"node {name} not found", ProblemKind.NODE_NOT_FOUND), todo=f"choose from: {known}")
+    raise BadInput(f"node {name} not found", todo=f"choose from: {known}", kind=LookupFailure.NODE_NOT_FOUND)
 
 
 def find_old_node(view: ClusterView, name: str) -> Node:
@@ -52,7 +58,7 @@ def find_old_node(view: ClusterView, name: str) -> Node:
     try:
         return find_node(view, name)
     except BadInput as error:
-        if has_tag(error.seen, ProblemKind.NODE_NOT_FOUND) and (addresses := find_addresses_without_node(view)):
+        if error.kind is LookupFailure.NODE_NOT_FOUND and (addresses := find_addresses_without_node(view)):
             error.todo = f"if its Node was deleted, specify its address ({' or '.join(addresses)}); or {error.todo}"
         raise
 
