@@ -1,8 +1,8 @@
 """Assign each test to a tier, and run one tier with ``--tier``. The checkout's conftest.py loads this pytest plugin.
 
-The tier depends only on markers, which come from the test's source or from ``tests/tiers.toml``. It never depends on
-timing, on the commit or on the installed programs. A tier deselects the tests that it does not cover, so a skipped test
-is a failure. ``tests/README.md`` describes the tiers.
+The tier depends only on the test's markers. It never depends on timing, on the commit or on the installed programs.
+A tier deselects the tests that it does not cover, so a skipped test is a failure. ``tests/README.md`` describes the
+tiers.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from __future__ import annotations
 import enum
 import os
 import re
-from collections.abc import Generator
-from pathlib import Path
+from collections.abc import Callable, Collection, Generator
+from fnmatch import fnmatchcase
+from typing import Any
 
 import pytest
 
-from ci import selection
 from harness.pytest_plugin import backend_of
 
 
@@ -58,8 +58,21 @@ OTHER_OVS_CASE = re.compile(r"[\[-](trixie|sid)[\]-]")
 """A parameter that names one of the Debian releases in ci/ovs-roots.sh."""
 ALLOW_SKIPS = "OVN_ALLOW_SKIPS"
 
-SELECTION = pytest.StashKey[selection.Selection]()
-COLLECTED_FILES = pytest.StashKey[set[str]]()
+
+def mark_cases(
+    cases: Collection[Any], marker: pytest.MarkDecorator, *patterns: str, name_of: Callable[[Any], str] = str
+) -> list[Any]:
+    """Return the cases for ``parametrize``, with ``marker`` on those whose name matches one of the glob patterns.
+
+    A pattern that matches no case is an error, so that a renamed case cannot lose its marker unnoticed.
+    """
+    marked: set[str] = set()
+    for pattern in patterns:
+        matching = {name for name in map(name_of, cases) if fnmatchcase(name, pattern)}
+        if not matching:
+            raise ValueError(f"no case matches {pattern!r} -> update or remove the pattern")
+        marked |= matching
+    return [pytest.param(case, id=name_of(case), marks=marker if name_of(case) in marked else ()) for case in cases]
 
 
 def is_simulated_scenario(item: pytest.Item) -> bool:
@@ -76,21 +89,6 @@ def tier_of(item: pytest.Item) -> Tier:
     if not markers.isdisjoint(SYSTEM_NEEDS) or backend_of(item) == "ovsdb":
         return Tier.ALL
     return Tier.FAST if "core" in markers or markers.isdisjoint(("slow", "sampled")) else Tier.ALL
-
-
-def find_stale_entries(config: pytest.Config) -> list[selection.Entry]:
-    """Return the entries that match no test, considering only the files that this run has collected completely."""
-    arguments = [Path(config.invocation_params.dir, name).resolve() for name in config.args if "::" not in name]
-
-    def is_stale(entry: selection.Entry) -> bool:
-        path = config.rootpath.resolve() / entry.file
-        is_requested = any(path.is_relative_to(argument) for argument in arguments)
-        return is_requested and (entry.file in config.stash[COLLECTED_FILES] or not path.is_file())
-
-    if config.getoption("lf", False):  # --last-failed does not collect the tests that passed.
-        return []
-    loaded = config.stash[SELECTION]
-    return [entry for entry in loaded.entries if entry in loaded.unmatched and is_stale(entry)]
 
 
 def fail_if_skipped(report: pytest.TestReport | pytest.CollectReport, config: pytest.Config) -> None:
@@ -119,19 +117,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     for name, description in MARKERS.items():
         config.addinivalue_line("markers", f"{name}: {description}")
-    config.stash[SELECTION] = loaded = selection.load(config.rootpath)
-    config.stash[COLLECTED_FILES] = set()
-    unknown = sorted({entry.marker for entry in loaded.entries} - {"slow", *MARKERS})
-    if unknown:
-        raise pytest.UsageError(f"{selection.FILE}: unknown marker {unknown[0]} -> use slow, {', '.join(MARKERS)}")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    item.config.stash[COLLECTED_FILES].add(item.nodeid.partition("::")[0])
-    for marker in item.config.stash[SELECTION].match(item.nodeid):
-        item.add_marker(marker)
-    if item.nodeid.startswith("tests/integration/"):
-        item.add_marker("slow")
     # The condition's value is ignored, so that every machine selects the same tests.
     if item.get_closest_marker("skipif"):
         item.add_marker("needs_system")
@@ -142,10 +130,6 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    for entry in find_stale_entries(config):
-        # A collection error reaches the user from xdist workers too, unlike an exception.
-        message = f"{entry.marker} entry matches no test: {entry.pattern} -> rename or remove it in {selection.FILE}"
-        config.hook.pytest_collectreport(report=pytest.CollectReport(selection.FILE, "failed", message, []))
     if config.getoption("tier") is not None:
         covered = CHOICES[config.getoption("tier")]
         config.hook.pytest_deselected(items=[item for item in items if tier_of(item) not in covered])

@@ -13,6 +13,7 @@ pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
 SIZES = support.mainly(2, (2, 4))
 
 
+@pytest.mark.essential
 @pytest.mark.parametrize("members", SIZES)
 def test_guarded_add_keeps_quorum_while_new_member_joins(ovn: support.ClusterFactory, ovn_record, members: int) -> None:
     executor = support.cluster(ovn, members, spares=1)

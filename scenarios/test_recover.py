@@ -17,7 +17,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.runner.session import last_copies
 from scenarios import support
 
-pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
+pytestmark = [pytest.mark.essential, support.NOT_IN_DEFAULT_KIND_RUN]
 
 FIRST, SECOND, THIRD = range(3)
 """Member indexes. Node names cannot be hard-coded, because on kind they start with the cluster name."""

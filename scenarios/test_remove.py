@@ -34,6 +34,7 @@ def assert_stalls_are_short(cluster: LabExecutor, outcome: scenario.Outcome) -> 
     assert outcome.stall(Database.SB) <= cluster.timing.election + cluster.timing.northd_backoff
 
 
+@pytest.mark.essential
 @pytest.mark.parametrize("members", SIZES)
 @pytest.mark.parametrize("role", LIVE_ROLES)
 def test_guarded_remove_keeps_quorum_and_every_write(ovn: Lab, ovn_record, members: int, role: str) -> None:

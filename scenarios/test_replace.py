@@ -13,6 +13,7 @@ from scenarios import support
 pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
 
 
+@pytest.mark.essential
 @pytest.mark.parametrize("members", support.mainly(3, (3, 5)))
 @pytest.mark.parametrize("role", support.mainly("leads-both", support.ROLES))
 def test_guarded_replace_keeps_quorum_and_every_write(

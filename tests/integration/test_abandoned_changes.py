@@ -21,6 +21,8 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions,
 from harness.executor import LabExecutor, control_northd
 from harness.procedures.steps import Remove
 
+pytestmark = pytest.mark.slow
+
 T = TypeVar("T")
 
 DELETING_RELEASE = "v1.16.1"

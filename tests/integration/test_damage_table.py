@@ -30,7 +30,7 @@ from tests.support.operations.operators import Operators
 from tests.support.operations.synchronous_probe import use_synchronous_probe
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.essential
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 VERSIONS = Versions(kubernetes=(1, 36), kube_ovn="v1.16.2", ovs="3.5.4")
 RELEASES = ("--kubernetes", "1.36", "--kube-ovn", "v1.16.2")

@@ -7,10 +7,11 @@ import pytest
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, procedures, scenario
 
+pytestmark = pytest.mark.slow
+
 NODES = (("10.9.0.2", "10.9.0.1"), ("beta", "10.9.0.2"), ("gamma", "10.9.0.3"), ("delta", "10.9.0.4"))
 
 
-@pytest.mark.slow
 @pytest.mark.ovn(backends=["sim"])
 @pytest.mark.parametrize(("old", "kept"), [("10.9.0.2", "10.9.0.2"), ("beta", "10.9.0.1")])
 def test_replacement_removes_node_with_that_name(ovn, old, kept):

@@ -245,6 +245,7 @@ def test_real_process_tests_are_skipped_or_fail_if_ovsdb_is_missing(suite: pytes
     assert re.search("required.*: ovsdb-server not found", result.stdout.str())
 
 
+@pytest.mark.slow
 def test_summary_is_same_under_xdist(suite: pytest.Pytester) -> None:
     suite.makepyfile(
         """
@@ -275,6 +276,7 @@ def test_expected_failures_count_as_run_and_plain_skips_do_not(suite: pytest.Pyt
     assert "sim 1 (1 skipped)" in summary(run(suite))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [[], ["-p", "xdist", "-n", "1"]])
 def test_failure_report_has_seed_backend_and_working_replay_command(suite: pytest.Pytester, workers: list[str]) -> None:
     suite.makepyfile(
@@ -305,6 +307,7 @@ def test_plugin_adds_no_output_for_unrelated_tests(suite: pytest.Pytester) -> No
     assert not any(line.startswith(("seed:", "replay:", "backend")) for line in result.outlines)
 
 
+@pytest.mark.slow
 def test_plugin_imports_no_backend(suite: pytest.Pytester) -> None:
     suite.makepyfile(
         """
@@ -317,6 +320,7 @@ def test_plugin_imports_no_backend(suite: pytest.Pytester) -> None:
     suite.runpytest_subprocess().assert_outcomes(passed=1)
 
 
+@pytest.mark.slow
 def test_report_directory_has_one_file_per_scenario(suite: pytest.Pytester) -> None:
     suite.makepyfile(
         """
@@ -407,6 +411,7 @@ def test_keep_option_leaves_clusters_and_prints_location(suite: pytest.Pytester)
     result.stdout.fnmatch_lines(f"kept: *{name}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [[], ["-p", "xdist", "-n", "2"]])
 def test_interrupt_removes_clusters(suite: pytest.Pytester, workers: list[str]) -> None:
     suite.makepyfile(

@@ -23,6 +23,7 @@ def run_pytest(project, files):
     return subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", ["checks/harness.py", "harness/__init__.py"])
 def test_project_imports_its_own_harness(tmp_path, module):
     tests = "from harness import WIRES\ndef test_a(): assert WIRES == 4\ndef test_b(): assert WIRES == 5\n"
@@ -30,6 +31,7 @@ def test_project_imports_its_own_harness(tmp_path, module):
     assert "1 failed, 1 passed" in result.stdout, result.stdout + result.stderr
 
 
+@pytest.mark.slow
 def test_fixtures_work_without_importing_harness(tmp_path):
     result = run_pytest(tmp_path, {"test_lab.py": "def test_lab(ovn): assert len(ovn().view().node_ips) == 3\n"})
     assert (result.returncode, "sim 1" in result.stdout) == (0, True), result.stdout + result.stderr

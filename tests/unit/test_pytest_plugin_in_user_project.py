@@ -30,6 +30,7 @@ def project(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytes
     return pytester
 
 
+@pytest.mark.slow
 def test_only_hypothesis_tests_that_use_cluster_get_adapted_settings(project: pytest.Pytester) -> None:
     project.makepyfile(
         """

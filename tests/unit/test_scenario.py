@@ -20,6 +20,8 @@ from harness.runner import Pace
 from harness.runner.explain import remedies
 from tests.support.cli import OLD_NODE
 
+pytestmark = pytest.mark.slow
+
 
 class KeepsLabel(Invariant):
     """A custom invariant that requires the departing member to keep its label."""
@@ -150,7 +152,6 @@ def test_remove_finishes_if_pods_became_ready_within_same_second() -> None:
         scenario.assert_end(scenario.swap(lab, guarded.remove(lab.view(), old_node)))
 
 
-@pytest.mark.slow
 def test_join_is_not_late_while_new_node_stays_partitioned() -> None:
     spec = ClusterSpec(members=3, spares=1, versions=V1_16_2)
     *_, old, new = spec.node_names()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import find, given, settings
 
 from harness import strategies
@@ -18,6 +19,7 @@ def test_generated_case_is_valid_and_its_faults_round_trip(case: Case) -> None:
     assert len(case.hits) <= 2
 
 
+@pytest.mark.slow
 def test_cases_shrink_to_fault_free_guarded_removal_from_three_members() -> None:
     plain = find(strategies.cases(), lambda case: True, settings=settings(database=None))
     assert (plain.wanted.procedure, plain.wanted.verb, plain.spec.members) == ("guarded", "remove", 3)

@@ -11,6 +11,7 @@ from contextlib import closing
 import pytest
 
 from ci.searches.state import load_states
+from ci.tiers import mark_cases
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
@@ -28,18 +29,21 @@ from tests.support.truth.environment import Stuck
 from tests.support.truth.faults import inject
 from tests.support.truth.quorum_watch import STABLE_SECONDS
 
+pytestmark = pytest.mark.slow
+
 NEW_STATES = 2_000
 FIXED_STATES = tomllib.loads((ROOT / "tests/data/advice_states.toml").read_text(encoding="utf-8"))
 
 
 # About 85 % of the states need a fix. The bound is much lower, so that the result does not depend on the seed.
+@pytest.mark.unsampled
 @pytest.mark.search("advice", sample=40, new=NEW_STATES, at_least={"fixed": 0.8})
 def test_advice_causes_no_damage_or_loops_in_random_states(search) -> None:
     outcome = run_search_case(search, random_state)
     search.count(fixed=outcome.kind == "healthy" and outcome.rounds > 0, no_copy=outcome.kind == "no-copy")
 
 
-@pytest.mark.parametrize("name", FIXED_STATES)
+@pytest.mark.parametrize("name", mark_cases(FIXED_STATES, pytest.mark.core, "wrong-client-list-during-outage"))
 def test_following_advice_fixes_stored_state(name: str) -> None:
     stored = FIXED_STATES[name]
     outcome = run_state(stored["seed"], stored["faults"], use_pasted_input=stored.get("pasted", False))
@@ -229,7 +233,6 @@ def test_advice_uses_log_of_leader_checker() -> None:
     assert [event for event in outcome.events if "found another ovn-nb leader" in event]
 
 
-@pytest.mark.slow
 def test_advice_does_not_wait_for_pod_that_needs_repair() -> None:
     """One member was kicked from sb and another has a new address, so each blocks the plan for the other."""
     outcome = run_state(2026122900159)
@@ -273,7 +276,6 @@ def test_advice_unblocks_rollout_that_lost_node_has_stalled() -> None:
     assert (outcome.kind, bool(outcome.damage)) == ("healthy", False), outcome.summary()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "state",
     [

@@ -13,6 +13,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 from tests.support.truth.faults import FAULT_INJECTORS, inject
 
+pytestmark = pytest.mark.slow
+
 NB, YES = Database.NB, ("--yes", "--no-write-probe")
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 A, B, C = NODES = SPEC.node_names()[:3]

@@ -7,6 +7,8 @@ import pytest
 from harness.procedures import remedies
 from tests.support.truth.advice import run_state
 
+pytestmark = pytest.mark.slow
+
 STATES = {
     "three members": "3+1@v1.16.4 off:1=90 damaged:1=nb-damaged,90",
     "five members": "5+0@v1.14.25 off:1=300 damaged:1=sb-damaged,30",

@@ -16,10 +16,11 @@ from tests.support.safety_rules.routes import Task, run_runbook, run_script, run
 from tests.support.truth.lab import Lab
 from tests.support.views import healthy, names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D, E = names_of(5)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("run", [run_with_runner, run_script, run_runbook])
 @pytest.mark.parametrize("answers_own_pod", [True, False], ids=["firewall", "busy"])
 def test_removal_stops_only_for_firewall(tmp_path, monkeypatch, run, answers_own_pod):

@@ -24,6 +24,8 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup, ClearFiles, FoundCluster, SetAside
 from tests.support.truth.random_choices import RandomChoices
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 
 def apply_random_event(lab, draw: RandomChoices) -> str:
     """Apply a random event that makes the copies diverge, and return its description."""
@@ -96,6 +98,7 @@ def describe_data_loss(
     return f"{lost[0]} has more rows than {pair[0]}" if lost else ""
 
 
+@pytest.mark.unsampled
 @pytest.mark.search("copies", sample=30, new=2000, at_least={"allowed": 0.6})
 def test_plans_never_discard_most_complete_copy(search: SearchCase) -> None:
     losses, allowed = evaluate_plans(RandomChoices(search.seed, search))

@@ -13,6 +13,8 @@ from harness.tape import Tape
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("release", ["v1.11.17", "v1.14.20"], ids=["OnDelete", "RollingUpdate"])
 def test_ovs_ovn_restart_commands_do_not_wait_for_pod_on_down_node(release: str) -> None:

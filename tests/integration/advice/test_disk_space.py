@@ -24,6 +24,8 @@ from tests.support.safety_rules.disturbances import REMOVE, REPLACE, SPEC, A, B,
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 
 def create_lab(release: str = "v1.13.15") -> Lab:
     lab = Lab(replace(SPEC, versions=Versions((1, 30), release, "3.5")), Tape(seed=5))
@@ -35,7 +37,6 @@ def fill_disk(lab: Lab, node: str) -> None:
     assert lab.inject(Fault(FaultKind.DISK_FULL, (node,)))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("runs_script", [True, False], ids=["real-script", "canned-status"])
 def test_check_and_apply_refuse_removal_if_remaining_disk_is_full(
     runs_script: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -21,6 +21,8 @@ from tests.support.truth.environment import CliEnvironment
 from tests.support.truth.explained_commands import find_commands, read_explained_command
 from tests.support.truth.printed_commands import C, assert_no_harm, create_environment, run_printed, select_checks
 
+pytestmark = pytest.mark.slow
+
 READ_ONLY = re.compile(
     r"kubectl (?:get|describe|logs|wait|rollout status|ko [ns]b status)\b"
     r"|ovsdb-tool (?:check-cluster|db-is-clustered)\b|ovsdb-client backup "

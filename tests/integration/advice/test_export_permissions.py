@@ -22,6 +22,8 @@ from tests.support.truth.rollbacks import Change, Trial, render
 from tests.support.truth.terminal import Terminal
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 ROLES = ("ovnswap-observe", "ovnswap-operate")
 CURRENT, OLD = Versions((1, 36), "v1.16.2", "3.5.4"), Versions((1, 20), "v1.11.20", "2.17.9")

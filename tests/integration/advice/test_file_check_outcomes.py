@@ -41,6 +41,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.terminal import Terminal
 
+pytestmark = pytest.mark.slow
+
 NB, SB = DATABASES
 AFFECTED = ClusterSpec(spares=1, versions=Versions((1, 34), "v1.16.2", "3.5.4"))
 UNAFFECTED = replace(AFFECTED, versions=Versions((1, 34), "v1.16.3", "3.5.4"))

@@ -16,6 +16,8 @@ from tests.support.truth.console import run_on_node
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 from tests.support.truth.faults import left_files
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 FIRST, SECOND, FORMER = SPEC.node_names()[:3]
 YES = ("--yes", "--no-write-probe")

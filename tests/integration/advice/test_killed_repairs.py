@@ -14,6 +14,8 @@ from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 from tests.support.truth.faults import FAULT_INJECTORS, inject
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 STEPS = [("wiped", "repair", step) for step in range(2, 14)]
 STEPS += [("readdressed", "readdress", step) for step in range(4, 26)]
 

@@ -14,6 +14,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import run_plan_commands, watch_idle_rollout
 
+pytestmark = pytest.mark.slow
+
 STATUS_COMMANDS = ("kubectl -n kube-system get pod -o wide", "kubectl ko nb status", "kubectl ko sb status")
 
 

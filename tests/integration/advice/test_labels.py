@@ -7,6 +7,8 @@ import pytest
 from harness.cluster import Fact
 from tests.support.truth.answers import evaluate_situation
 
+pytestmark = pytest.mark.slow
+
 ALLOWED_SITUATIONS = {
     "member without the label": (3000, 3001, 3002, 3004, 3010, 3011),
     "label on another node": (3002, 3006, 3007, 3011),

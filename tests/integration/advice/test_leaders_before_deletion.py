@@ -27,6 +27,8 @@ from tests.support.safety_rules.routes import OPERATORS, Task
 from tests.support.truth import terminal
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 AFFECTED = ClusterSpec(
     versions=Versions((1, 35), "v1.16.1", "3.5.4"), version_compatibility=CHART_V2_VERSION_COMPATIBILITY
 )

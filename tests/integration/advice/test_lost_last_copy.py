@@ -6,11 +6,12 @@ import pytest
 
 from tests.support.truth.advice import run_state
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 SEED = 947700016
 """A state in which the second member still waits to join the lost sb, and the lost node is still a member of nb."""
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("pastes", [False, True], ids=["cluster access", "pasted output"])
 def test_advice_makes_waiting_server_join_new_sb_if_last_copy_is_lost(pastes: bool) -> None:
     outcome = run_state(SEED, use_pasted_input=pastes, outage=True)

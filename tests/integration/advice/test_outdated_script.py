@@ -20,6 +20,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.terminal import Terminal
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D, E = names_of(5)
 
 

@@ -15,6 +15,8 @@ from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 from tests.support.truth.faults import inject
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 FIRST, SECOND, OLD = SPEC.node_names()[:3]
 

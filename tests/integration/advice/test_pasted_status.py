@@ -24,6 +24,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.situations import situation
 from tests.support.truth.table import describe_mistakes, result, result_columns, summarize
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.search("pasted-status", sample=60, new=2000, at_least={"reported": 0.4, "allowed": 0.15})
 def test_findings_and_plans_for_pasted_output_match_true_state(search: SearchCase) -> None:

@@ -27,6 +27,8 @@ from tests.support.truth.plan_script import BASH, run
 from tests.support.truth.situations import situation
 from tests.support.truth.terminal import Terminal
 
+pytestmark = pytest.mark.slow
+
 
 def cluster(minor: int = 30, members: int = 3, seed: int = 3, *, chart_v2: bool = False) -> Lab:
     versions = Versions((1, minor), "v1.13.15", "3.1")

@@ -15,10 +15,11 @@ from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_script import run
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("verb", ["replace", "remove"])
 def test_script_removes_nb_leader_without_container_restarts(verb: str, tmp_path: Path) -> None:
     lab = Lab(SPEC, Tape(seed=3))

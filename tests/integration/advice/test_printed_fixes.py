@@ -50,6 +50,8 @@ from tests.support.truth.printed_commands import (
     write_rows,
 )
 
+pytestmark = pytest.mark.slow
+
 REPLACE = ("replace", C, "--with", D)
 FIRST_STEP_OF_KICK = 14
 MAX_TRANSFERS = 10

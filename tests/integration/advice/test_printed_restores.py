@@ -23,6 +23,8 @@ from tests.support.truth.printed_commands import (
     run_printed,
 )
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("release", "fault", "is_stopped"),

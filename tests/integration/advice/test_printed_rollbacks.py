@@ -30,6 +30,8 @@ from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps
 from tests.support.truth.terminal import Terminal
 
+pytestmark = pytest.mark.slow
+
 REMOVE, ADD, REPLACE = Change("remove", 3, 25), Change("add", 3, 25), Change("replace", 3, 36)
 GROW = Change("add", 1, 23)
 CHANGES = (

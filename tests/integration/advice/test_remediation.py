@@ -26,6 +26,8 @@ from tests.support.truth.plan_executor import PlanOperator, measure_damage
 from tests.support.truth.remediation import RemediationOperator
 from tests.support.truth.situations import Situation, situation
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.search("remediation", sample=18, new=288, at_least={"remediated": 0.55})
 def test_remediations_fix_each_injected_condition(search: SearchCase) -> None:
@@ -46,7 +48,6 @@ def apply_remediations(current: Situation) -> tuple[list[str], str]:
     return operator.done, unfixed
 
 
-@pytest.mark.slow
 def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> None:
     """The release needs a restart of kube-ovn-controller, and one of its pods is on the node that is replaced."""
     actions, unfixed = apply_remediations(situation(15, "dead node"))

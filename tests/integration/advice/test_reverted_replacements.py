@@ -12,10 +12,11 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.installer_rerun import assert_original_cluster, create_simulated_site, read_rows, rerun_installer
 from tests.support.known_failures import KnownFailure, stored_cases
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D, E = ClusterSpec(members=5, versions=V1_13_OVS_3_1).node_names()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("failure", stored_cases("reverted-replacements"))
 def test_advice_restores_replacements_if_old_node_rejoined_one_database(
     failure: KnownFailure, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

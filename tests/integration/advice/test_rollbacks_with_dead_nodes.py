@@ -16,6 +16,8 @@ from tests.support.safety_rules.routes import follow_runbook, run_runbook, run_s
 from tests.support.truth import rollbacks
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Instruction, Trial, render, roll_back, run_steps
 
+pytestmark = pytest.mark.slow
+
 ADD, REPLACE = Change("add", 3, 25), Change("replace", 3, 36)
 REPLACE_DEAD = Change("replace", 3, 27, is_old_dead=True)
 FIRST_KICK = 19

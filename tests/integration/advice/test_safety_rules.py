@@ -40,6 +40,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.two_clusters import create_other_lab, read_uid
 from tests.support.views import healthy, names_of
 
+pytestmark = pytest.mark.slow
+
 STOP_TIMEOUT, FINISH_TIMEOUT = 50.0, 300.0
 """The simulated seconds that the operator waits for a step that must stop, and for a step that must finish."""
 
@@ -118,7 +120,6 @@ def apply_whole_plan(task: Task, disturbance: Disturbance, monkeypatch: pytest.M
     return result.exit_code == 0, checks[0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", [Route.SCRIPT, Route.COMMANDS, Route.GUIDE], ids=str)
 def test_expired_lock_does_not_stop_export(route: Route, tmp_path: Path) -> None:
     task = create_task(next(item for item in DISTURBANCES if item.rule is safety_rules.LOCK_FREE), tmp_path)
@@ -126,7 +127,6 @@ def test_expired_lock_does_not_stop_export(route: Route, tmp_path: Path) -> None
     assert OPERATORS[route](replace(task, timeout=FINISH_TIMEOUT))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", Route, ids=lambda route: route.name.lower())
 @pytest.mark.parametrize("has_label", [True, False], ids=["labeled", "unlabeled"])
 def test_last_step_passes_only_if_remaining_member_has_label(route: Route, has_label: bool, tmp_path: Path) -> None:
@@ -147,7 +147,6 @@ def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
     assert set(OPERATORS) == set(Route)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", Route, ids=lambda route: route.name.lower())
 @pytest.mark.parametrize("disturbance", DISTURBANCES, ids=str)
 def test_route_prevents_harm_unless_rule_is_declared_unenforced(
@@ -185,7 +184,6 @@ _REMOVABLE_CHECKS = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("disturbance", _REMOVABLE_CHECKS, ids=str)
 def test_disturbance_causes_harm_if_runbook_lacks_check(disturbance: Disturbance, tmp_path: Path) -> None:
     """This proves that the other test does not pass merely because a disturbance is harmless."""
@@ -208,7 +206,6 @@ def test_export_lists_exactly_its_unenforced_rules_before_first_step(route: Rout
     assert {rule for rule in RULES if rule.id in header} == unenforced - recovery_rules
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("render", [render_script, render_runbook])
 def test_export_of_recovery_lists_rules_that_only_apply_enforces(render, tmp_path: Path) -> None:
     disturbance = next(item for item in DISTURBANCES if item.rule is safety_rules.STAYS_STOPPED)
@@ -225,7 +222,6 @@ def test_unenforced_rule_is_omitted_if_plan_has_no_step_that_it_guards() -> None
     assert safety_rules.describe_unenforced_rules(Route.SCRIPT, [AwaitInOrder()]) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_runbook_replaces_leader_without_long_stall(seed: int, tmp_path: Path) -> None:
     """A leader that a running ovn-northd does not list stalls sb until that pod restarts, which takes over 30 s."""
@@ -246,7 +242,6 @@ def find_disturbance(name: str) -> Disturbance:
     return next(disturbance for disturbance in DISTURBANCES if str(disturbance) == name)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_exec_broken", [True, False], ids=["leaders-unqueried", "no-leader"])
 def test_script_stops_central_only_if_ready_nodes_report_no_leader(is_exec_broken: bool, tmp_path: Path) -> None:
     disturbance = find_disturbance("RECOVERY-NEEDED-member-returns")
@@ -259,7 +254,6 @@ def test_script_stops_central_only_if_ready_nodes_report_no_leader(is_exec_broke
     assert (task.lab.view().workload("ovn-central").replicas == 0) is not is_exec_broken
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_exec_broken", [True, False], ids=["unqueried", "frozen"])
 def test_repair_kicks_frozen_member_but_not_unqueried_voter(is_exec_broken: bool) -> None:
     lab = Lab(replace(SPEC, members=5, spares=0), Tape(seed=3))

@@ -38,6 +38,8 @@ from tests.support.truth.printed_commands import (
 from tests.support.truth.terminal import Terminal
 from tests.support.truth.two_clusters import create_other_lab, read_uid
 
+pytestmark = pytest.mark.slow
+
 GUARDED_COMMAND = re.compile(r"if \[ .*; else echo wrong cluster; fi")
 PROMPTS_BEFORE_FIRST_ROLL = 2
 NEEDS_RECORD = re.compile(r"ovnswap\s+(?:resume|abort)\b")

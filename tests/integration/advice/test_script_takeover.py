@@ -25,6 +25,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.terminal import Terminal
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 CHANGE = re.compile(r"(?:-n \S+ )?(?:annotate|patch|scale|set|label|delete|rollout (?:pause|resume))\b|.*cluster/kick")
 TAKEOVER = "taken over this run"

@@ -20,6 +20,8 @@ from tests.support.truth import plan_script
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import run_plan_commands
 
+pytestmark = pytest.mark.slow
+
 MAX_DELETIONS = 100
 
 

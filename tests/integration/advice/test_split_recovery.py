@@ -16,11 +16,12 @@ from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 SEED = 42080
 """A state in which the second node has the only nb, the first has the only sb, and the third has lost its disk."""
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("killed recovery from separate copies", 2)
 @pytest.mark.parametrize("step", range(2, 20))
 def test_advice_finishes_killed_recovery_from_separate_copies(step: int, monkeypatch: pytest.MonkeyPatch) -> None:

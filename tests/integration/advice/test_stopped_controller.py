@@ -15,6 +15,8 @@ from harness.procedures import diagnosis, guarded
 from tests.support.truth.printed_commands import create_environment, run_printed
 from tests.support.views import healthy, names_of
 
+pytestmark = pytest.mark.slow
+
 FINDING = "controller-stopped"
 DEPLOYMENT = f"deployment/{CONTROLLER} -n kube-system"
 
@@ -51,7 +53,6 @@ def test_stopped_controller_does_not_block_plans() -> None:
     assert not guarded.replace(view, *names_of(4)[2:]).refusals
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", ["live", "file"])
 def test_status_reports_stopped_and_deleted_controller(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, source: str

@@ -14,6 +14,8 @@ from harness.errors import ExitCode
 from tests.support.truth.console import run_command
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(3, RESERVE_MACHINES, Versions((1, 30), "v1.13.15", "3.5"))
 OLD, _, OTHER = SPEC.node_names()[:3]
 FIRST_ROLL_STEP = 8

@@ -20,6 +20,8 @@ from tests.support.truth.console import ExtendedShell, run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import PlanOperator, Stopped, measure_damage
 
+pytestmark = pytest.mark.slow
+
 AFFECTED = ClusterSpec(
     versions=Versions((1, 36), "v1.16.2", "3.5.4"), chart_v2=True, version_compatibility=CHART_V2_VERSION_COMPATIBILITY
 )

@@ -21,6 +21,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 
+pytestmark = pytest.mark.slow
+
 SURGE = Versions((1, 30), "v1.14.20", "3.5")
 ON_DELETE = Versions((1, 30), "v1.11.17", "3.1")
 NO_SURGE = Versions((1, 20), "v1.14.20", "3.5")
@@ -47,7 +49,6 @@ def read_lists(lab, down):
     return {pod.env["OVN_DB_IPS"] for pod in lab.view().pods_of("ovs") if pod.active and pod.node != down}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("down", [OLD, WORKER], ids=["member", "worker"])
 @pytest.mark.parametrize("route", ROUTES)
 def test_replacement_keeps_ready_ovs_pod_on_healthy_nodes(route, down, tmp_path):

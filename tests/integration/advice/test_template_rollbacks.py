@@ -20,6 +20,8 @@ from tests.support.truth import rollbacks
 from tests.support.truth.console import run_command
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Trial, render, roll_back, run_steps
 
+pytestmark = pytest.mark.slow
+
 REPLACE = Change("replace", 3, 31, fewest_restarts=True)
 SET_NODE_IPS, JOIN, LAST_KICK = 10, 13, 16
 

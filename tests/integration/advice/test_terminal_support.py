@@ -7,8 +7,12 @@ import select
 import signal
 from pathlib import Path
 
+import pytest
+
 from tests.support.truth.console import ShellResult
 from tests.support.truth.terminal import Terminal
+
+pytestmark = pytest.mark.slow
 
 
 class KillingTerminal(Terminal):

@@ -19,6 +19,8 @@ from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import measure_damage, run_plan_commands
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND, THIRD, SPARE = ClusterSpec(spares=1, versions=V1_13_OVS_3_1).node_names()
 CHANGES = {
     "remove-then-replace": (("remove", FIRST), RollNextPod, 2, ("replace", THIRD, FIRST)),

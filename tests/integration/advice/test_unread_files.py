@@ -14,6 +14,8 @@ from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 
+pytestmark = pytest.mark.slow
+
 # Three of five members run with an outdated template, and the first node has no pod.
 WITHOUT_POD = "5+1@v1.13.15 node-ips:2=0.42,90 {fault} half-page:2=replace,9,90"
 WIPED, INTACT = "no-majority:2=0.57,5", "wiped:2=5"
@@ -45,7 +47,6 @@ def test_advice_reads_files_and_keeps_quorum_if_member_without_pod_has_lost_them
     assert has_event(outcome, "collect --node-files")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", [WIPED, INTACT], ids=["wiped", "intact"])
 def test_request_for_files_works_with_output_of_collection_script(
     fault: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -24,6 +24,8 @@ from tests.support.collect.cluster_server import cluster_server
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 NODES = (("n1", "10.1.0.1"), ("n2", "10.1.0.2"), ("n3", "10.1.0.3"), ("n4", "10.1.0.4"))
 SPEC = ClusterSpec(
     members=3,

@@ -14,6 +14,8 @@ from harness.cluster.start_failure import FailureCause
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
+pytestmark = pytest.mark.slow
+
 LOG = """+ rm -f /etc/ovn/ovnsb_db.db.tmp
 + ovsdb-tool check-cluster /etc/ovn/ovnsb_db.db
 connecting to db.acme.example

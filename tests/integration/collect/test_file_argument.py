@@ -16,6 +16,8 @@ from tests.support.cli import PAGE, error_message, ovnswap
 from tests.support.messages import labeled, mentions
 from tests.support.paths import ROOT, TRANSCRIPTS_DIR
 
+pytestmark = pytest.mark.slow
+
 CLUSTER_FILE = TRANSCRIPTS_DIR / "clusters" / "version-1.txt"
 """Output of the first released collect.sh. Never regenerate it, because it tests backward compatibility."""
 OLD_NODE = "kube-ovn-control-plane2"

@@ -25,6 +25,8 @@ from harness.rehearsal.durations import estimate_durations
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 NODES = tuple((f"host-{name}", f"10.9.0.{number}") for number, name in enumerate("abcd", 11))
 A, B, C, D = (name for name, _ in NODES)
 SPEC = ClusterSpec(members=3, spares=1, nodes=NODES, namespace="net", label=("acme/db", "yes"), versions=V1_13_OVS_3_1)

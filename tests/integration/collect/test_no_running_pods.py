@@ -13,6 +13,8 @@ from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 
 def test_recovery_reports_that_deployment_is_scaled_to_zero(tmp_path):
     with closing(Lab(ClusterSpec(versions=V1_13_OVS_3_1), Tape(seed=1))) as lab:

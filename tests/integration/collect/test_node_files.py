@@ -19,7 +19,7 @@ from harness.procedures.recover import recover
 from tests.support.pasted.node_output import add_checksum
 from tests.support.raft_records import LEFT_NOTE
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 PODS = """$ kubectl -n kube-system get pod -o wide
 NAME                     READY   STATUS             RESTARTS   AGE   IP          NODE
 ovn-central-5d4b8-k2x7p  0/1     CrashLoopBackOff   7          9d    192.0.2.11  alpha

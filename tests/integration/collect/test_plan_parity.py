@@ -19,6 +19,8 @@ from tests.support.cli import ovnswap
 from tests.support.collect.cluster_server import cluster_server
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
+pytestmark = pytest.mark.slow
+
 RELEASES = [
     Versions((1, 20), "v1.12.0", "3.1"),
     Versions((1, 27), "v1.16.2", "3.5"),

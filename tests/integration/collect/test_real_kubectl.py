@@ -18,6 +18,8 @@ from tests.support.api_server import Socket, api_server, kubeconfig
 from tests.support.collect.api_discovery import serve_discovery_and_objects
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
 def test_real_kubectl_produces_same_file_as_fake(tmp_path: Path) -> None:

@@ -20,6 +20,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 NODES = (
     ("fra1-rack12.acme.example", "10.9.0.17"),
     ("fra1-rack1.acme.example", "10.9.0.20"),

@@ -22,6 +22,8 @@ from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.collect.kube_objects import SECRET
 from tests.support.messages import labeled
 
+pytestmark = pytest.mark.slow
+
 SHELLS = [name for name in ("dash", "busybox", "bash") if shutil.which(name)]
 
 

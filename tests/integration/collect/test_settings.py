@@ -5,6 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
+import pytest
+
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL
@@ -12,6 +14,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.cluster.workload_settings import WorkloadSettings
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.collect.fake_kubectl import create_fake_kubectl
+
+pytestmark = pytest.mark.slow
 
 
 def test_cluster_file_contains_rollout_settings_of_ovn_central(tmp_path: Path) -> None:

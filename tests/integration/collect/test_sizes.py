@@ -24,6 +24,8 @@ from harness.procedures.diagnosis.conditions.size import detect_short_northd_pro
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.lab.session import needs_kubectl, start_lab
 
+pytestmark = pytest.mark.slow
+
 NB, SB = Database.NB, Database.SB
 
 
@@ -47,7 +49,6 @@ def collected(tmp_path_factory) -> dict[str, str]:
     return {"plain": kubectl.collect().stdout, "redacted": kubectl.collect("--redact").stdout}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("form", ["plain", "redacted"])
 def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
     view = read_cluster([Text("cluster.txt", collected[form])]).view
@@ -57,7 +58,6 @@ def test_cluster_file_has_sizes_timer_and_memory_limit(collected, form):
     assert view.remarks == ()
 
 
-@pytest.mark.slow
 def test_sizes_are_read_from_listing_without_dates_as_lab_prints_it(collected):
     text, count = re.subn(r"(?m)^(-rw\S+ +\d+ +\S+ +\S+ +\d+) .* (\S+)$", r"\1 \2", collected["plain"])
     assert count

@@ -24,6 +24,8 @@ from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.paths import TRANSCRIPTS_DIR
 
+pytestmark = pytest.mark.slow
+
 MEMBER, WORKER = "kube-ovn-control-plane", "kube-ovn-control-plane4"
 END = "# end of ovnswap cluster file\n"
 

@@ -15,6 +15,8 @@ from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
+pytestmark = pytest.mark.slow
+
 ERROR = "status: ovsdb error: inconsistent data\n"
 COLLECT = "ovnswap collect | sh >new-cluster.txt"
 

@@ -14,6 +14,8 @@ from harness.cluster.spec import ClusterSpec, with_installation
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("value", "is_old_file", "expected"), [("25.03", False, True), ("", False, False), ("", True, None)]

@@ -20,6 +20,8 @@ from tests.support.cli import PAGE, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.collect.wrappings import WRAPPINGS, choose_wrappings, wrap
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND = "kube-ovn-control-plane", "kube-ovn-control-plane2"
 COMMANDS = (("status",), ("plan", "remove", SECOND), ("check", "stop", SECOND))
 ALLOWED = ("healthy", "no end marker")

@@ -23,6 +23,8 @@ from tests.support.conformance.catalogue.labels import (
 from tests.support.conformance.language import script, to_json
 from tests.support.conformance.ovs_installations import HOST, SUITES, require_installation
 
+pytestmark = pytest.mark.slow
+
 NAMES = [case.name for case in CASES]
 
 
@@ -61,6 +63,7 @@ def test_every_conformance_case_has_current_recording_for_each_ovs_release_famil
         }, f"{release}: {RECORD_COMMAND}"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("release", RECORDS)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_simulator_matches_recording_of_real_servers(case: Case, release: str) -> None:

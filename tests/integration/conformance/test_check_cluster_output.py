@@ -24,6 +24,8 @@ from harness.invariants.validity import CHECK_CLUSTER_ERRORS, property_id_for_er
 from tests.support.conformance.backends.real import SCHEMA
 from tests.support.conformance.ovs_installations import HOST, Installation, require_installation
 
+pytestmark = pytest.mark.slow
+
 A, B, C = (str(uuid.UUID(int=(n << 112) + 1)) for n in (0xA, 0xB, 0xC))
 CID, OTHER = (str(uuid.UUID(int=(n << 112) + 1)) for n in (0xD, 0xE))
 ADDRESS = {sid: f"tcp:10.0.0.{n}:6643" for n, sid in enumerate((A, B, C), 1)}

@@ -16,6 +16,8 @@ from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.scenario import leader
 
+pytestmark = pytest.mark.slow
+
 NB = Database.NB
 FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 CreateLab = Callable[[str], LabExecutor]

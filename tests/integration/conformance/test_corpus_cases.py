@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from harness.rehearsal import corpus
 from tests.support.conformance.catalogue import CASES
 from tests.support.conformance.release_cases import SCENARIOS
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.slow
 
 ENTRIES = corpus.load(ROOT / "scenarios" / "corpus")
 

@@ -18,6 +18,8 @@ from tests.support.conformance.language import script as read_script
 from tests.support.conformance.ovs_installations import HOST, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, SeededChoices, SyntheticNames
 
+pytestmark = pytest.mark.slow
+
 
 def test_generated_scripts_are_deterministic_and_serializable() -> None:
     for seed in range(50):

@@ -25,7 +25,7 @@ from tests.support.conformance.interpreter import run_script
 from tests.support.conformance.ovs_installations import HOST, Installation, require_installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, RealRaftBackend, SeededChoices, SyntheticNames
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 SCHEMA = Schema(SCHEMA_TEXT, "T")
 SECOND = 1_000_000
 NORTHBOUND = Path("/usr/share/ovn/ovn-nb.ovsschema")

@@ -49,6 +49,8 @@ from tests.support.conformance.language import (
 from tests.support.conformance.ovs_installations import Installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, RealRaftBackend, SeededChoices, SyntheticNames
 
+pytestmark = pytest.mark.slow
+
 THREE = formation_steps(3)
 SCRIPTS: dict[str, Script] = {
     "restart": (

@@ -26,6 +26,8 @@ from tests.support.conformance.kube.cases import CASES
 from tests.support.conformance.kube.fake_backend import FakeKubeBackend
 from tests.support.paths import RECORDINGS_DIR
 
+pytestmark = pytest.mark.slow
+
 RECORDED: dict[str, Any] = json.loads((RECORDINGS_DIR / "kubernetes.json").read_text(encoding="utf-8"))
 VERSION = (1, 20)
 """The Kubernetes version of the recorded cluster."""

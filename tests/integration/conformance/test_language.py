@@ -26,6 +26,8 @@ from tests.support.conformance.language import (
     to_json,
 )
 
+pytestmark = pytest.mark.slow
+
 MIXED = (*formation_steps(3), Partition(((1,), (2, 3))), Call("new", "leader", (2, 3)), Kick("new", 1), Wait())
 
 

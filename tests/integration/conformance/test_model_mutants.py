@@ -17,6 +17,8 @@ from fake_raft.state import COMMITTING, LEADER, STABLE, RequestElectionJitter, S
 from tests.support.conformance.catalogue import CASES, recorded
 from tests.support.conformance.catalogue.compare import check_simulator, find_difference
 
+pytestmark = pytest.mark.slow
+
 Patch = pytest.MonkeyPatch
 BY_NAME = {case.name: case for case in CASES}
 

@@ -11,7 +11,7 @@ import pytest
 
 from fake_kube.start_script import NBCTL_CONNECT_TIMEOUT
 
-pytestmark = pytest.mark.skipif(shutil.which("ovn-nbctl") is None, reason="needs ovn-nbctl")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(shutil.which("ovn-nbctl") is None, reason="needs ovn-nbctl")]
 
 
 def test_nbctl_gives_up_on_each_unresponsive_address_after_modeled_timeout() -> None:

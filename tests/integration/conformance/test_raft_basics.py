@@ -14,7 +14,7 @@ from tests.support.conformance.ovs_installations import Installation
 from tests.support.conformance.raft_backends import FakeRaftBackend, RaftBackend, RealRaftBackend, SeededChoices
 from tests.support.conformance.raft_helpers import TIMEOUT, Observations, entries, form_cluster, is_member, status
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 SEEDED_RUNS = 20

@@ -17,6 +17,8 @@ from tests.support.conformance.raft_backends import FakeRaftBackend, RealRaftBac
 from tests.support.conformance.raft_helpers import Observations
 from tests.support.conformance.release_cases import DIFFERENCES, SCENARIOS, ReleaseExpectation, Scenario
 
+pytestmark = pytest.mark.slow
+
 FAMILIES = ("3.1", "3.5", "newest")
 SEEDED_RUNS = 40
 """The number of seeded runs. Together, they must produce every allowed result, including the real one."""

@@ -15,6 +15,8 @@ from tests.support.conformance.kube.rollouts.model import find_difference, simul
 from tests.support.conformance.kube.rollouts.real import start_control_plane
 from tests.support.lab.real_kubernetes import needs_real_kubernetes
 
+pytestmark = pytest.mark.slow
+
 VERSION = (1, 34)
 
 

@@ -19,7 +19,7 @@ from harness.executors.sim import database_files
 from tests.support.conformance.ovs_installations import Installation
 from tests.support.conformance.raft_backends import NAME, FakeRaftBackend, RealRaftBackend, SyntheticNames
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 Backend = RealRaftBackend | FakeRaftBackend
 TABLE = {"columns": {"name": {"type": "string"}}, "indexes": [["name"]]}
 SCHEMA = Schema(json.dumps({"name": NAME, "version": "1.0.0", "tables": {"T": TABLE}}), "T")

@@ -23,7 +23,7 @@ NAME = "OVN_Northbound"
 TIMEOUT = 60.0
 """Timeout in real seconds for an expected state."""
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 class Servers:

@@ -15,7 +15,7 @@ from tests.support.conformance.kube.rollouts.history import UNREACHABLE_TAINTS, 
 from tests.support.conformance.kube.rollouts.real import ControlPlane, start_control_plane
 from tests.support.lab.real_kubernetes import TIMEOUT_SECONDS, needs_real_kubernetes
 
-pytestmark = [needs_real_kubernetes, pytest.mark.needs_old_api_servers]
+pytestmark = [pytest.mark.slow, needs_real_kubernetes, pytest.mark.needs_old_api_servers]
 
 
 @pytest.fixture(scope="module", params=["", "1.25", "1.23"], ids=lambda older: older or "newest")

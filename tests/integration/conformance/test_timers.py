@@ -23,6 +23,8 @@ from tests.support.conformance.raft_backends import (
 )
 from tests.support.conformance.raft_helpers import TIMEOUT, is_member, status
 
+pytestmark = pytest.mark.slow
+
 JITTER = 1000
 """The maximum random part of an election timeout, in ms."""
 

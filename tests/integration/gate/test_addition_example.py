@@ -15,6 +15,8 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 EXAMPLE = ROOT / "examples" / "maintenance" / "add-member.sh"
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 NEW_NODE = SPEC.node_names()[3]

@@ -12,7 +12,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.pull_requests import create_repository
 
-pytestmark = pytest.mark.needs_system
+pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 SHORT = ("--faults", "stop", "--runs", "1")
 CONFIG = "ovnswap.toml"

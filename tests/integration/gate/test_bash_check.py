@@ -22,6 +22,8 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.worker_pool import never
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.slow
+
 needs_sandbox = pytest.mark.skipif(bool(sandbox_unavailable_reason()), reason="the sandbox is unavailable")
 
 OPTIONS = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--runs", "1", "--jobs", "1")

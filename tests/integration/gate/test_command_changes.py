@@ -16,6 +16,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_16_2)
 K = "kubectl -n kube-system"
 BACKUPS = 'for db in nb sb; do kubectl ko "$db" backup; done\n'

@@ -16,6 +16,8 @@ from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_16_2)
 NODES = SPEC.node_names()[:3]
 PLAY = "- hosts: {hosts}\n  gather_facts: false\n  become: true\n  serial: {serial}\n  tasks:\n{tasks}"
@@ -34,7 +36,6 @@ def lint_loop(folder: Path, body: str) -> tuple[int, list[tuple[str, int]]]:
     return result.exit_code, [(item["rule"], item["line"]) for item in json.loads(result.stdout)["findings"]]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("check", "expected"),
     [
@@ -47,7 +48,6 @@ def test_lint_evaluates_reboot_that_depends_on_reboot_required(tmp_path: Path, c
     assert lint_loop(tmp_path, body) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "line"),
     [

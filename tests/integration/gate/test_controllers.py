@@ -36,6 +36,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import CONTROLLERS_DIR, ROOT
 
+pytestmark = pytest.mark.slow
+
 SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
     bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"

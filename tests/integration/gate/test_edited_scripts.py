@@ -12,6 +12,8 @@ from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 # A script that stops halfway is also parsed with the lab's replies, which is a separate path through the reader.
 STOPS_HALFWAY = """#!/bin/bash
 set -eu

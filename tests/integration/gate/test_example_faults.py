@@ -23,6 +23,8 @@ from harness.rehearsal.verdict import Verdict
 from tests.support.paths import ROOT
 from tests.support.views import A, C, D
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 NODES = {"remove": (C,), "add": (D,), "replace": (C, D)}
 NODE_FAULTS = ("restart", "node-loss", "crash", "pause", "partition")

@@ -10,7 +10,7 @@ import pytest
 from tests.support.cli import ovnswap
 from tests.support.pull_requests import create_repository
 
-pytestmark = pytest.mark.needs_system
+pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 RELEASES = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3")
 NODE_LOSS = ("--faults", "node-loss")

@@ -9,7 +9,7 @@ import pytest
 from tests.support.paths import DATA_DIR
 from tests.support.pull_requests import Repository, create_repository
 
-pytestmark = pytest.mark.needs_system
+pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 DIRECTORY = DATA_DIR / "failing_base"
 MANIFEST = tomllib.loads((DIRECTORY / "manifest.toml").read_text())

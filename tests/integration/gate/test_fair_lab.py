@@ -24,6 +24,8 @@ from tests.support.cli import error_of, ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_16_2)
 NODES = SPEC.node_names()[:3]
 K = "kubectl -n kube-system"
@@ -101,7 +103,6 @@ def test_check_before_stop_is_suggested_if_script_stopped_member(tmp_path):
     assert explain_script_failure(run).fix == CHECK_BEFORE_STOP.text
 
 
-@pytest.mark.slow
 @in_a_sandbox
 @needs_kubectl
 def test_missing_program_in_nested_retry_loop_is_input_error(tmp_path):
@@ -121,7 +122,6 @@ def test_runbook_gets_requested_size(tmp_path):
     assert infer_program_cluster(path, SPEC).members == 3
 
 
-@pytest.mark.slow
 def test_following_fix_removes_stall_of_old_northd(tmp_path):
     correct, path = (PAIRS_DIR / "add_fifth.sh").read_text(), tmp_path / "add.sh"
     spec = replace(SPEC, members=4, spares=1)

@@ -14,7 +14,7 @@ import pytest
 from tests.support.pull_requests import SHARDS, create_repository
 from tests.support.released_files import RELEASED_DIR
 
-pytestmark = pytest.mark.needs_system
+pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 RELEASES = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33", "--members", "3")
 SHORT = {

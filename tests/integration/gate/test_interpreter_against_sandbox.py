@@ -40,7 +40,10 @@ INTERPRETER_ONLY = {
 }
 """Files that need a feature which the sandbox lacks."""
 SANDBOX_UNAVAILABLE = script_run.sandbox_unavailable_reason()
-pytestmark = pytest.mark.skipif(bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"),
+]
 
 
 def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...]:

@@ -25,6 +25,8 @@ from harness.rehearsal.case import PlannedFault, Position
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
 
+pytestmark = pytest.mark.slow
+
 SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 RUNBOOKS = RUNBOOKS_DIR / "literal"
 NAMES = ["in-first.sh", "out-of-five.sh"]

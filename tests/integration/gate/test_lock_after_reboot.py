@@ -10,6 +10,8 @@ from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND = ClusterSpec(versions=V1_16_2).node_names()[:2]
 GIVE_LOCK_TO_SECOND = f"""set -e
 in_pod() {{

@@ -20,6 +20,8 @@ from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 ENGLISH, CHINESE = (ROOT / "examples" / "manual-removal" / name for name in ("remove-node.md", "remove-node.zh.md"))
 FEW_RUNS = 10
 RUNS = 700 if os.environ.get("OVN_SAMPLE") == "all" else FEW_RUNS
@@ -34,7 +36,6 @@ def test_translation_has_same_commands():
     assert chinese == english
 
 
-@pytest.mark.slow
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("page", [ENGLISH, CHINESE], ids=["en", "zh"])
 def test_manual_removal_passes_gate_as_written(page):
@@ -44,7 +45,6 @@ def test_manual_removal_passes_gate_as_written(page):
     assert format_execution_method(INTERPRETED) in result.stdout
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
     [
@@ -109,7 +109,6 @@ def test_manual_removal_is_not_blamed_for_kick_that_waits_for_frozen_leader():
     assert (run.code, run.failures) == (1, ()), run.output
 
 
-@pytest.mark.slow
 def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
     spec = infer_program_cluster(ENGLISH, ClusterSpec(versions=V1_16_2), ())
     kick = [change.number for change in run_script(ENGLISH, spec).changes if "cluster/kick" in change.what][-1]
@@ -119,7 +118,6 @@ def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
 
 @in_a_sandbox
 @needs_kubectl
-@pytest.mark.slow
 @pytest.mark.parametrize("kubernetes", [(1, 20), (1, 34)], ids=["1.20", "1.34"])
 def test_manual_removal_completes_with_real_bash_and_kubectl(kubernetes):
     spec = ClusterSpec(versions=replace(ClusterSpec(versions=V1_13_OVS_3_1).versions, kubernetes=kubernetes))

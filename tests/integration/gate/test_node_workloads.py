@@ -15,6 +15,8 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=TODAY)
 NODE = SPEC.node_names()[1]
 KUBECTL = "kubectl -n kube-system"

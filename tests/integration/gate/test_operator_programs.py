@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution.program import find_called_files, find_named_nodes, infer_program_cluster
 from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
@@ -14,6 +15,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
+
+pytestmark = pytest.mark.slow
 
 SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
@@ -53,7 +56,7 @@ def reported_locations(path, *options):
 @pytest.mark.sampled("programs of operators", 5)
 @needs_sandbox
 @needs_kubectl
-@pytest.mark.parametrize("name", MISTAKE_LOCATIONS)
+@pytest.mark.parametrize("name", mark_cases(MISTAKE_LOCATIONS, pytest.mark.needs_libraries, "role-*"))
 def test_gate_reports_location_of_mistake(name):
     if name.startswith("role") and not shutil.which("ansible-playbook"):
         pytest.skip("Ansible is not installed: pip install ansible-core")

@@ -11,6 +11,8 @@ from bench.pairs import PAIRS_DIR, is_blamed, load_pairs, run_gate
 from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
 from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 
+pytestmark = pytest.mark.slow
+
 PAIRS = load_pairs()
 RUNS = 3
 
@@ -34,7 +36,6 @@ def find_misses(name: str, directory: Path) -> list[str]:
     return [f"{name}: blames line {line}"]
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("procedure pairs", 10)
 @needs_sandbox
 @pytest.mark.parametrize("name", CASES)
@@ -44,7 +45,6 @@ def test_gate_passes_correct_procedure_and_fails_twin_at_bug(name: str, tmp_path
     assert find_unlisted("pairs", find_misses(name, tmp_path)) == []
 
 
-@pytest.mark.slow
 @needs_sandbox
 @pytest.mark.parametrize("failure", stored_cases("pairs"))
 def test_gate_blames_bug_in_stored_pair(failure: KnownFailure, tmp_path: Path) -> None:

@@ -9,6 +9,8 @@ import pytest
 
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.slow
+
 RUNBOOK = """\
 # Drop a member
 ```
@@ -27,7 +29,6 @@ OLD = {"db": "", "backup": "nb backup", "health": "nb dbstatus", "nbctl": "nbctl
 NEW = {"db": "db ", "backup": "db nb backup --output north.db", "health": "db health", "nbctl": "exec nbctl --"}
 
 
-@pytest.mark.slow
 def test_lint_reports_same_findings_for_both_syntaxes(tmp_path: Path) -> None:
     results = []
     for syntax in (OLD, NEW):

@@ -14,6 +14,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 
+pytestmark = pytest.mark.slow
+
 UNLABEL = "kubectl label node kube-ovn-control-plane3 kube-ovn/role-"
 BACK_UP_NB = "kubectl ko nb backup"
 BACK_UP_SB = (
@@ -22,7 +24,6 @@ BACK_UP_SB = (
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commands", "missing"), [((BACK_UP_NB, BACK_UP_SB, UNLABEL), []), ((BACK_UP_NB, UNLABEL, BACK_UP_SB), ["sb"])]
 )

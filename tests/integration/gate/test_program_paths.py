@@ -16,6 +16,8 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 NODE = SPEC.node_names()[2]
 PLAY = "- hosts: {hosts}\n  gather_facts: false\n  vars: {{tools: /usr/local/bin}}\n  tasks:\n    - {task}\n"

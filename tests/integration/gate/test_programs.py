@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.addons.gate import script_stages
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.result import GateResult, StageResult, compute_metrics
@@ -34,6 +35,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
 from tests.support.lab.session import has_ansible_kubernetes_collection, needs_kubectl
 from tests.support.messages import mentions
+
+pytestmark = pytest.mark.slow
 
 QUICK_GATE_OPTIONS = ("--runs", "1", "--jobs", "1", "--replays", "0", "--members", "3", "--kube-ovn", "v1.13.15")
 QUICK_GATE_OPTIONS += ("--kubernetes", "1.20", "--ovs", "3.1")
@@ -218,7 +221,7 @@ PROGRAM_PAIRS = {
 @in_a_sandbox
 @needs_kubectl
 @pytest.mark.parametrize("is_correct", [True, False], ids=["right", "wrong"])
-@pytest.mark.parametrize("name", PROGRAM_PAIRS)
+@pytest.mark.parametrize("name", mark_cases(PROGRAM_PAIRS, pytest.mark.needs_libraries, "*.yml"))
 def test_gate_passes_correct_program_and_locates_injected_mistake(tmp_path: Path, name: str, is_correct: bool) -> None:
     pair = PROGRAM_PAIRS[name]
     assert pair.text.count(pair.old) == 1

@@ -12,7 +12,7 @@ from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
-pytestmark = [in_a_sandbox, needs_kubectl]
+pytestmark = [pytest.mark.slow, in_a_sandbox, needs_kubectl]
 
 DIRECTORY = ROOT / "tests" / "data" / "pull_request_pairs"
 PAIRS = tomllib.loads((DIRECTORY / "manifest.toml").read_text())

@@ -16,6 +16,8 @@ from harness.runner.explain import remedies
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_16_2)
 NODES = FIRST, SECOND, THIRD = tuple(SPEC.node_names()[:3])
 both_ways = pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])

@@ -19,6 +19,8 @@ from tests.support.lab.session import needs_kubectl
 from tests.support.messages import labeled
 from tests.support.paths import RUNBOOKS_DIR
 
+pytestmark = pytest.mark.slow
+
 OPERATOR_RUNBOOKS = RUNBOOKS_DIR / "operators"
 QUICK_GATE_OPTIONS = (
     "--runs",

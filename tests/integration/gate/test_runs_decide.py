@@ -13,6 +13,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.cli import ovnswap
 from tests.support.paths import RUNBOOKS_DIR
 
+pytestmark = pytest.mark.slow
+
 REMOVAL = (RUNBOOKS_DIR / "literal" / "out-of-five.sh").read_text()
 COMMANDS = [("lint",), ("gate", "--runs", "1", "--jobs", "1", "--replays", "0")]
 CHECK = """for db in nb sb; do
@@ -47,7 +49,6 @@ def analyze(text):
     return {finding.rule: finding.level for finding in lint_parsable_parts(text.encode(), "change.sh")}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS, ids=["lint", "gate"])
 @pytest.mark.parametrize(("wait", "code", "level"), [("sleep 59", 0, "warning"), (":", 1, "error")])
 def test_predicted_damage_is_error_only_if_run_fails(tmp_path, command, wait, code, level):
@@ -55,7 +56,6 @@ def test_predicted_damage_is_error_only_if_run_fails(tmp_path, command, wait, co
     assert (exit_code, levels["SCALE-EARLY"]) == (code, level if command[0] == "lint" else "warning"), levels
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("options", "code", "level"), [((), 0, "warning"), (("--strict",), 1, "error")])
 def test_lint_error_fails_healthy_script_only_if_strict(tmp_path, options, code, level):
     unconfirmed = re.sub(".*while kubectl ko.*", "  sleep 10", REJOIN)
@@ -63,7 +63,6 @@ def test_lint_error_fails_healthy_script_only_if_strict(tmp_path, options, code,
     assert (exit_code, levels["KICK-UNCONFIRMED"]) == (code, level), levels
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS, ids=["lint", "gate"])
 def test_rejoin_gets_no_advice_for_removal(tmp_path, command):
     code, levels = evaluate(tmp_path, command, REJOIN)
@@ -72,14 +71,12 @@ def test_rejoin_gets_no_advice_for_removal(tmp_path, command):
     assert evaluate(tmp_path, command, REJOIN.replace("ssh ", "# ssh "))[0] == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("check", "code"), [("ovnswap check stop kube-ovn-control-plane2", 0), (":", 1)])
 def test_gate_tests_health_check_of_rejoin_with_member_down(tmp_path, check, code):
     exit_code, levels = evaluate(tmp_path, COMMANDS[1], REJOIN.replace(CHECK, check))
     assert (exit_code, "KICK-HEALTH" in levels) == (code, bool(code))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("waits", [True, False])
 def test_replacement_may_clear_files_only_after_rollout(tmp_path, waits):
     spec = ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1)
@@ -121,7 +118,6 @@ def test_kicks_can_be_confirmed_together_if_both_are_confirmed(between, after, i
     assert ("KICK-UNCONFIRMED" in rules) is is_reported
 
 
-@pytest.mark.slow
 def test_slow_script_exceeds_only_default_budget_to_get_run_with_fault(tmp_path, monkeypatch):
     monkeypatch.setattr("harness.cli.commands.gate.DEFAULT_BUDGET", "0.001s")
     command = ("gate", "--jobs", "1", "--replays", "0")
@@ -129,7 +125,6 @@ def test_slow_script_exceeds_only_default_budget_to_get_run_with_fault(tmp_path,
     assert evaluate(tmp_path, (*command, "--time-budget", "0.001s"), REJOIN)[0] == 7
 
 
-@pytest.mark.slow
 def test_gate_rejects_file_with_addresses_of_more_members_than_stated(tmp_path):
     (path := tmp_path / "change.sh").write_text(REMOVAL)
     codes = [ovnswap(*COMMANDS[1], str(path), "--kube-ovn", "v1.16.2", "--members", size).exit_code for size in "45"]

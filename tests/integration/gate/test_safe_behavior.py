@@ -14,6 +14,8 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_16_2)
 FIRST, SECOND, THIRD = SPEC.node_names()
 K = "kubectl -n kube-system"
@@ -103,7 +105,6 @@ WAITS_FOR_ALL = (
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("write", [write_script, write_runbook])
 @pytest.mark.parametrize(("strict", "expected"), [((), ExitCode.OK), (("--strict",), ExitCode.FAILED)])
 def test_waiting_for_lost_node_counts_like_stopping(tmp_path, write, strict, expected):
@@ -144,7 +145,6 @@ def test_error_without_fault_names_failed_command(tmp_path, name):
     assert lines[failed_line - 2] in run.failures[0]
 
 
-@pytest.mark.slow
 def test_cause_names_failed_command_after_harmful_change(tmp_path):
     path = write_script(tmp_path, "set -e", f"{K} delete pod -l app=ovn-central", "test -e /tmp/approval")
     result = ovnswap("gate", str(path), *PINNED, "--runs", "1")

@@ -11,6 +11,8 @@ from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SIGNAL_AT_SCRIPT_START = """
 import os, signal, sys
 from pathlib import Path
@@ -28,7 +30,6 @@ print(run_script(Path(sys.argv[1]), ClusterSpec(), way=SANDBOX).code)
 """
 
 
-@pytest.mark.slow
 @in_a_sandbox
 @needs_kubectl
 def test_script_exits_normally_if_process_group_gets_sigterm(tmp_path):

@@ -14,6 +14,8 @@ from harness.rehearsal.case import PlannedFault, Position
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(members=3, versions=V1_16_2)
 NODES = SPEC.node_names()
 WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]

@@ -17,6 +17,8 @@ from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(members=3, versions=V1_16_2)
 WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
 ONE_POD = " --field-selector spec.nodeName=kube-ovn-control-plane3"

@@ -18,6 +18,8 @@ from tests.support.cli import PAGE, ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import labeled
 
+pytestmark = pytest.mark.slow
+
 NODE = "kube-ovn-control-plane2"
 CORDON, UNCORDON = f"kubectl cordon {NODE}", f"kubectl uncordon {NODE}"
 PATCH = f"ssh {NODE} sudo /usr/bin/dnf -y update"

@@ -8,6 +8,8 @@ import pytest
 
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.slow
+
 SCRIPT = """#!/bin/bash
 set -eu
 patch() { kubectl -n kube-system patch deployment ovn-central -p "{\\"spec\\":{$1}}"; }

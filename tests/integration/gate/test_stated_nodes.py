@@ -13,6 +13,8 @@ from harness.errors import BadInput, ExitCode
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 CLUSTER = '[cluster]\nkube-ovn = "v1.16.2"\nkubernetes = "1.34"\nmembers = 3\n'
 LABEL_EACH = """#!/bin/bash
 set -eu
@@ -91,7 +93,6 @@ def replay_first_failure(result):
     return failure["reasons"], json.loads(ovnswap(command, subject, "-o", "json", *options).stdout)["reasons"]
 
 
-@pytest.mark.slow
 def test_replay_command_has_stated_new_nodes():
     result = gate(FIVE_ADDRESSES, 'new-nodes = ["db-d=10.4.0.14", "db-e=10.4.0.15"]')
     assert result.exit_code == ExitCode.FAILED, result.output
@@ -99,7 +100,6 @@ def test_replay_command_has_stated_new_nodes():
     assert reasons == replayed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_down", [False, True])
 def test_stated_member_is_down_in_gate_and_replay(is_down):
     result = gate(NOTE_OUTAGE, 'arguments = ["db-b"]\n' + 'down = "db-b"' * is_down)
@@ -108,7 +108,6 @@ def test_stated_member_is_down_in_gate_and_replay(is_down):
     assert any("NotReady" in reason and "exits" in reason for reason in reasons) is not is_down
 
 
-@pytest.mark.slow
 def test_unknown_dead_member_is_error():
     result = gate(NOTE_OUTAGE, 'arguments = ["db-b"]\ndown = "db-x"')
     assert result.exit_code == ExitCode.USAGE

@@ -24,6 +24,8 @@ from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.pasted.outputs import status
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(members=3, spares=1, versions=TODAY)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 BLOCKED_PORT = "client-port-blocked"

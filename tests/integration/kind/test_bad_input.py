@@ -18,7 +18,7 @@ from tests.support.kind.objects import objects
 from tests.support.kind.operators import CommandResult, Operator
 from tests.support.kind.restricted_users import Users
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from harness.executors.kind.executor import KindExecutor
 from tests.support.kind.operators import Operator
 from tests.support.messages import mentions
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
 
 
 def verify(operator: Operator) -> tuple[int, dict[str, str]]:

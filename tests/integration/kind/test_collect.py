@@ -14,7 +14,7 @@ from harness.addons.pasted.collect import script
 from harness.executors.kind.executor import KindExecutor, lab_directory
 from tests.support.kind.operators import Operator
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(900)]
 
 
 def test_plan_from_collected_file_matches_plan_from_live_cluster(

@@ -12,7 +12,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from tests.support.kind.operators import Operator
 from tests.support.kind.outcomes import Client, assert_ended, summary
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 MAX_RUNS = 5
 

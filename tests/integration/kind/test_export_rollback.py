@@ -21,7 +21,7 @@ from tests.support.pseudo_terminal import TerminalProgram
 from tests.support.truth import rollbacks
 from tests.support.truth.terminal import PROMPT
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 
 class Shell:

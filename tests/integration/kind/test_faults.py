@@ -21,7 +21,7 @@ from tests.support.kind.faults import FAULT_INJECTORS, wipe_node
 from tests.support.kind.operators import Operator, RunningCommand
 from tests.support.kind.outcomes import Client, assert_ended, summary
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(7200)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(7200)]
 
 MAX_RUNS = 25
 ACCEPT = "--accept-stall"

@@ -26,7 +26,7 @@ from tests.support.kind.objects import objects
 from tests.support.kind.operators import Operator
 from tests.support.kind.outcomes import Client, assert_ended, summary
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 JOB = "replace-test"
 

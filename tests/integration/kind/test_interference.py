@@ -16,7 +16,7 @@ from scenarios import support
 from tests.support.kind.operators import Operator
 from tests.support.kind.outcomes import Client, assert_ended
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 DROP_ALL = "\n".join(
     [f"add table {NFT_TABLE}"]

@@ -24,7 +24,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from tests.support.kind.operators import ObservedStep, Operator, RunningCommand
 from tests.support.kind.outcomes import Client, assert_ended, summary
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(5400)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(5400)]
 
 DELAYS = (0.0, 0.3, 0.05, 1.5, 0.1, 5.0)
 """Delays between the start of a step and the kill, in seconds. If the step finishes earlier, the kill comes then."""

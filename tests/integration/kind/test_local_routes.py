@@ -15,7 +15,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import docker
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
 
 
 def read_default_gateways(node: str) -> set[str]:

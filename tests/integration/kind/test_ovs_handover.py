@@ -13,7 +13,7 @@ from harness.errors import ExitCode
 from harness.procedures import guarded
 from tests.support.kind.outcomes import Client, assert_ended
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 EVENT_FORMAT = (
     "jsonpath={.type}|{.object.metadata.name}|{.object.spec.nodeName}|{.object.metadata.deletionTimestamp}|"

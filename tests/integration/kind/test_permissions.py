@@ -14,7 +14,7 @@ from tests.support.kind.objects import objects
 from tests.support.kind.operators import CommandResult, Operator
 from tests.support.kind.restricted_users import Permission, Users, is_allowed, shipped_permissions
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
 
 
 def test_apply_is_refused_for_each_missing_permission(

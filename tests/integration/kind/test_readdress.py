@@ -22,7 +22,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from tests.support.kind.operators import Operator
 from tests.support.kind.outcomes import Client, assert_ended
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
 
 NETWORK = os.environ.get("KIND_EXPERIMENTAL_DOCKER_NETWORK") or "kind"
 KUBELET = "/var/lib/kubelet/kubeadm-flags.env"

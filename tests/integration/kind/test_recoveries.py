@@ -19,7 +19,7 @@ from scenarios import support
 from tests.support.kind.operators import CommandResult, Operator
 from tests.support.kind.outcomes import Client, assert_ended
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(2400)]
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from harness.pytest_plugin import OPTIONS_KEY
 from tests.support.kind.operators import CommandResult, Operator, RunningCommand
 from tests.support.kind.outcomes import Client, assert_ended
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(3600)]
 
 PACES = {"guarded": (), "documented": ("--pace", "15")}
 """The documented procedure has no waits, so ``--pace`` adds the pauses of a human operator."""

@@ -24,7 +24,7 @@ from tests.support.kind.installation import SPEC, is_settled
 from tests.support.kind.objects import objects
 from tests.support.kind.operators import Operator
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
 
 NAMESPACE = "cozy-kubeovn"
 Object = dict[str, Any]

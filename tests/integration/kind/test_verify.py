@@ -10,7 +10,7 @@ from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from tests.support.kind.operators import Operator
 
-pytestmark = [pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
 
 
 def verify(operator: Operator) -> tuple[int, dict[str, str]]:

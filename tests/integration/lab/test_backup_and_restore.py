@@ -15,6 +15,8 @@ from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import start_lab
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.usefixtures("real_ovsdb")
 def test_restore_returns_rows_to_state_of_backup(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,6 +16,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.lab.kubectl_commands import FIRST_POD, GROUPS, KUBECTL, NB_SOCKET, KubectlCase
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 NODE = "kube-ovn-control-plane4"
 SCRIPT_COMMANDS = (

@@ -15,6 +15,8 @@ from tests.support.member_files import DAMAGED_FILES, INTACT_FILES
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.usefixtures("real_ovsdb")
 def test_lab_check_cluster_prints_same_error_as_ovsdb_tool(tmp_path: Path) -> None:

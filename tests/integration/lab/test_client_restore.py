@@ -25,6 +25,8 @@ from harness.errors import BadInput, ExitCode
 from tests.support.backups import create_backup
 from tests.support.cli import error_of, ovnswap
 
+pytestmark = pytest.mark.slow
+
 SOCKET = "unix:/var/run/ovn/ovnnb_db.sock"
 BACKUP, RESTORE = f"ovsdb-client backup {SOCKET}", f"ovsdb-client restore {SOCKET}"
 EXEC = 'kubectl -n kube-system exec -i "$(kubectl -n kube-system get pod -l ovn-nb-leader=true -o name)" --'
@@ -116,7 +118,6 @@ def test_change_of_data_that_simulator_lacks_is_reported(member: Member) -> None
     assert len(member.containers.unknown) == 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("last_line", "code", "message"),
     [
@@ -133,7 +134,6 @@ def test_script_fails_if_it_restores_older_backup(tmp_path: Path, last_line: str
     assert (result.exit_code, message in result.output) == (code, True), result.output
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("real_ovsdb")
 @pytest.mark.parametrize("form", ["sh", "md"])
 @pytest.mark.parametrize(("database", "program"), [("nb", ""), ("sb", "xz")])

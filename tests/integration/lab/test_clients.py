@@ -14,6 +14,8 @@ from kubernetes import client, config
 from harness.cluster import CENTRAL
 from tests.support.lab.session import SPEC, Lab
 
+pytestmark = pytest.mark.slow
+
 FINALIZER = "example.org/last-words"
 OPEN_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 DEFINITION = {

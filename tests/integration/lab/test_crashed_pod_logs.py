@@ -21,6 +21,8 @@ from tests.support.lab.session import Lab, start_lab
 from tests.support.messages import mentions
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 SPEC = ClusterSpec(versions=Versions((1, 30), "v1.16.3", "3.5"))
@@ -86,7 +88,6 @@ def test_status_reports_cause_from_logs_of_crashed_pods(lab: Lab) -> None:
     assert "ovnswap-logs" not in result.output
 
 
-@pytest.mark.slow
 def test_status_reports_outage_without_permission_to_read_logs(lab: Lab) -> None:
     options = connect_as(lab, "ovnswap-observe")
     crash_all_pods(lab)
@@ -98,7 +99,6 @@ def test_status_reports_outage_without_permission_to_read_logs(lab: Lab) -> None
     assert mentions(result.stderr, "ovnswap-logs", *(pod.name for pod in view.pods_of(CENTRAL)))
 
 
-@pytest.mark.slow
 def test_status_of_healthy_cluster_states_that_files_are_not_verified(lab: Lab) -> None:
     options = connect_as(lab, "ovnswap-observe")
     assert FILES_NOT_VERIFIED in json.loads(ovnswap("status", "-o", "json", *options).stdout)["assumptions"]

@@ -23,6 +23,8 @@ from tests.support.lab.gateways import LOOPBACK
 from tests.support.lab.kubeconfigs import CONTEXT, NAMESPACE, Setup, prepare_setup
 from tests.support.lab.session import Lab, start_lab
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def shared_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
@@ -178,7 +180,6 @@ def test_connection_settings_omit_credential_if_context_impersonates_user(setup:
     assert api.connect(None, CONTEXT).settings.auth_settings() == {}
 
 
-@pytest.mark.slow
 def test_apply_survives_token_rotation_and_records_no_credential(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -21,6 +21,8 @@ from tests.support.in_cluster import FILES, NAMESPACE
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import Lab
 
+pytestmark = pytest.mark.slow
+
 
 def test_status_pod_publishes_failure_until_its_service_account_has_roles(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

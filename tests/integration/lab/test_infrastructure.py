@@ -22,6 +22,8 @@ from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.messages import numbers_in
 
+pytestmark = pytest.mark.slow
+
 BUILTIN_EVENTS = machine_events.BUILTIN_EVENTS.read_text()
 
 

@@ -22,6 +22,8 @@ from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT, assert_recovery_succeeds
 from tests.support.lab.session import SPEC, Lab
 
+pytestmark = pytest.mark.slow
+
 UNRELATED_WORKLOADS = (CNI, PINGER, MONITOR)
 """Workloads that the simulated executor omits from its view, because they do not use the databases."""
 sampled = pytest.mark.sampled("kube in a lab", 4)

@@ -290,7 +290,7 @@ def no_websocket(setup: Setup) -> None:
     setup.use_gateway(websocket=False)
 
 
-pytestmark = pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning")
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::urllib3.exceptions.InsecureRequestWarning")]
 needs_socks = pytest.mark.skipif(find_spec("socks") is None, reason="PySocks is missing: pip install 'ovnswap[kube]'")
 
 
@@ -300,7 +300,13 @@ def shared_lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         yield lab
 
 
-@pytest.mark.parametrize("name", [pytest.param(name, marks=[needs_socks] * ("socks" in name)) for name in FORMS])
+def list_markers(name: str) -> list[pytest.MarkDecorator]:
+    if name == "oidc":
+        return [pytest.mark.needs_system]
+    return [needs_socks] if "socks" in name else []
+
+
+@pytest.mark.parametrize("name", [pytest.param(name, marks=list_markers(name)) for name in FORMS])
 def test_ovnswap_uses_expected_identity_or_fails_without_showing_credential(
     shared_lab: Lab, tmp_path: Path, name: str
 ) -> None:
@@ -329,7 +335,6 @@ def test_status_reports_exec_failed_if_gateway_blocks_websocket(shared_lab: Lab,
     assert "this gateway does not support WebSocket" in finding["why"]
 
 
-@pytest.mark.slow
 @needs_kubectl
 @needs_socks
 def test_ovnswap_matches_kubectl_unless_gateway_blocks_websocket(shared_lab: Lab, tmp_path: Path) -> None:

@@ -7,6 +7,8 @@ import pytest
 from tests.support.lab.kubectl_commands import GROUPS
 from tests.support.lab.session import Lab, needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 
 @needs_kubectl
 @pytest.mark.sampled("kubectl in a lab", 7)

@@ -7,7 +7,10 @@ from typing import Any
 
 import pytest
 
+from ci.tiers import mark_cases
 from tests.support.lab.session import SPEC, Lab
+
+pytestmark = pytest.mark.slow
 
 FINALIZER, SPARE, NAMESPACE = "example.org/kept", SPEC.node_names()[3], "kube-system"
 OPEN_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -163,7 +166,7 @@ CLIENTS: dict[str, Callable[[str], Any]] = {
 }
 
 
-@pytest.mark.parametrize("name", CLIENTS)
+@pytest.mark.parametrize("name", mark_cases(CLIENTS, pytest.mark.needs_libraries, "kr8s", "lightkube"))
 def test_client_library_features_work_in_lab(lab: Lab, name: str) -> None:
     """kr8s does not support server-side apply, so it has no conflict check."""
     pytest.importorskip(name, reason=f"pip install {name}")

@@ -17,6 +17,8 @@ from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, start_lab
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, PODS, SB
 
+pytestmark = pytest.mark.slow
+
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 
@@ -31,7 +33,6 @@ def cluster_options(lab: Lab) -> tuple[str, ...]:
     return "--backend", "kube", "--kubeconfig", str(lab.kubeconfig), *cluster
 
 
-@pytest.mark.slow
 def test_status_quotes_unknown_error_of_crashing_pods(tmp_path: Path) -> None:
     line = "/kube-ovn/start-db.sh: line 412:    88 Bus error"
     with start_lab(tmp_path, speed=1e-6) as lab:

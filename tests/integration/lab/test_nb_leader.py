@@ -19,12 +19,13 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.report.plan_commands import step_commands
 from tests.support.lab.session import Lab, needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, *_, SPARE = SPEC.node_names()
 UNAVAILABLE = bubblewrap.unavailable_reason()
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(bool(UNAVAILABLE), reason=f"no sandbox is available: {UNAVAILABLE}")
 @needs_kubectl
 @pytest.mark.parametrize("verb", ["replace", "remove"])

@@ -22,12 +22,13 @@ from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 from tests.support.truth.two_clusters import create_other_lab, read_uid
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 PLUGIN = "#!/bin/sh\nexec kubectl get namespace kube-system -o 'jsonpath=reached {.metadata.uid}'\n"
 """A stand-in for kubectl-ko, which also calls kubectl without --context."""
 
 
-@pytest.mark.slow
 @needs_kubectl
 @pytest.mark.parametrize("form", ["sh", "md"])
 def test_plugin_reaches_planned_cluster_after_kubeconfig_is_replaced(form: str, tmp_path: Path) -> None:

@@ -24,6 +24,8 @@ from tests.support.cli import error_message, ovnswap, start_process
 from tests.support.lab.session import Lab
 from tests.support.messages import labeled, numbers_in
 
+pytestmark = pytest.mark.slow
+
 
 class FakeWallClock:
     """A wall clock that only advances when the test sets ``now``."""

@@ -19,6 +19,8 @@ from harness.report.plan_commands import step_commands
 from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
 *_, OLD_NODE, SPARE = SPEC.node_names()
 REQUESTS = {

@@ -14,6 +14,8 @@ from harness.tape import Tape
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(("release", "chart"), [("v1.12.35", "kube-ovn"), ("v1.15.24", "kube-ovn-v2")])
 def test_lab_runs_printed_helm_commands(release: str, chart: str) -> None:

@@ -28,6 +28,8 @@ from harness.cluster import CENTRAL, DATABASES, Database
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 PLACES = ("operator", "node", "container")
 UNKNOWN = "--no-such-option"
 GNU = "--help --version"

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from ci.tiers import mark_cases
 from tests.support.lab import real_kubernetes
 from tests.support.lab.real_kubernetes import INSTALL_DIR
 from tests.support.lab.session import SPEC, Lab, start_lab
@@ -87,7 +88,7 @@ CONTROLLERS = {
     },
 }
 """For each check: a kubectl action, a kubectl query (empty to read the controller's log), and the expected text."""
-pytestmark = real_kubernetes.needs_real_kubernetes
+pytestmark = [pytest.mark.slow, pytest.mark.needs_api_server, real_kubernetes.needs_real_kubernetes]
 
 
 @pytest.fixture
@@ -121,7 +122,7 @@ def test_cli_client_works_with_lab(lab: Lab, tmp_path: Path, client: str) -> Non
     assert [request for request in lab.server.unsupported_requests if not request.startswith("deployment/web ")] == []
 
 
-@pytest.mark.parametrize("client", CONTROLLERS)
+@pytest.mark.parametrize("client", mark_cases(CONTROLLERS, pytest.mark.needs_old_api_servers, "client-go"))
 def test_controller_framework_works_with_lab(tmp_path: Path, client: str) -> None:
     """The client-go controller is built from ``tests/data/controllers/members.go``."""
     (tmp_path / "handlers.py").write_text(OPERATOR)

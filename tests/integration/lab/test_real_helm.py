@@ -18,7 +18,7 @@ from tests.support import helm
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import start_lab
 
-pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
+pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow, pytest.mark.needs_api_server]
 
 DEFAULTS = {"m": {"a": "default", "z": "default"}, "z": "default"}
 FILES = {

@@ -26,6 +26,8 @@ from harness.cluster.spec import ClusterSpec
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import SPEC, start_lab
 
+pytestmark = pytest.mark.slow
+
 PATCH_TYPES = {"merge": "merge-patch+json", "strategic": "strategic-merge-patch+json", "pointers": "json-patch+json"}
 PATCH_TYPES["apply"] = "apply-patch+yaml"
 MAPS, DEPLOYMENTS = "/api/v1/namespaces/default/configmaps", "/apis/apps/v1/namespaces/kube-system/deployments"
@@ -390,6 +392,7 @@ def both(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[SendRequest
         yield clients
 
 
+@pytest.mark.needs_api_server
 @real_kubernetes.needs_real_kubernetes
 @pytest.mark.parametrize("group", REQUESTS)
 def test_lab_responses_match_real_api_server(both: tuple[SendRequest, SendRequest], group: str) -> None:
@@ -446,6 +449,7 @@ def _expected_features(release: str) -> dict[str, bool]:
     return {str(api_request): first <= release <= last for api_request, first, last in BY_RELEASE}
 
 
+@pytest.mark.needs_old_api_servers
 @pytest.mark.parametrize("release", real_kubernetes.OLDER_VERSIONS)
 def test_older_api_server_supports_expected_kinds_and_fields(release: str) -> None:
     if not (real_kubernetes.INSTALL_DIR / "older" / release).exists():

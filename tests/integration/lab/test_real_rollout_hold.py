@@ -14,7 +14,7 @@ from harness.cluster import rollout_hold, saved_fields
 from tests.support.fake_kube.cluster import DefaultChoices, Lab
 from tests.support.lab import real_kubernetes
 
-pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
+pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow, pytest.mark.needs_api_server]
 
 REPLICAS = 4
 HOLD_LATER_POD = {"spec": {"paused": False, "minReadySeconds": 7200, "progressDeadlineSeconds": 7300}}

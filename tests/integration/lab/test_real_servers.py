@@ -14,6 +14,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 SPEED = 10.0
 NODE = "kube-ovn-control-plane3"
 REMOVAL_COMMANDS = """

@@ -14,11 +14,12 @@ from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import start_lab
 
+pytestmark = pytest.mark.slow
+
 NODES = (("db-a", "192.0.2.1"), ("db-b", "192.0.2.2"), ("db-c", "192.0.2.3"))
 """These names differ from those of the example cluster, which a command uses if it names no cluster."""
 
 
-@pytest.mark.slow
 def test_commands_in_header_use_named_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))

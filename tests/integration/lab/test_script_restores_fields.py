@@ -16,6 +16,8 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(versions=V1_13_OVS_3_1)
 UNAVAILABLE = bubblewrap.unavailable_reason()
 DEPLOYMENT = "deployment ovn-central -n kube-system"
@@ -30,7 +32,6 @@ kubectl get {DEPLOYMENT} -o 'jsonpath=result={{.spec.minReadySeconds}}.'
 """
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(bool(UNAVAILABLE), reason=f"the sandbox is not available: {UNAVAILABLE}")
 @needs_kubectl
 def test_script_restores_min_ready_seconds_value_that_was_set_after_planning(tmp_path: Path) -> None:

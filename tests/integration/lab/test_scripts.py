@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.execution.program import runbook_to_script
@@ -22,6 +23,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import has_ansible_kubernetes_collection, needs_kubectl
 from tests.support.messages import mentions
 from tests.support.paths import RUNBOOKS_DIR, SCRIPTS_DIR
+
+pytestmark = pytest.mark.slow
 
 SANDBOX_UNAVAILABLE = bubblewrap.unavailable_reason()
 needs_sandbox = pytest.mark.skipif(
@@ -227,7 +230,7 @@ EXPECTED_FAILURES = {
 @pytest.mark.sampled("scripts as people write them", 12)
 @needs_sandbox
 @needs_kubectl
-@pytest.mark.parametrize("name", EXPECTED_FAILURES)
+@pytest.mark.parametrize("name", mark_cases(EXPECTED_FAILURES, pytest.mark.needs_libraries, "*.yml"))
 def test_sample_script_gets_expected_verdict(name: str) -> None:
     program = interpreter_command(SCRIPTS_DIR / name, (SCRIPTS_DIR / name).read_text())[0]
     if shutil.which(program) is None or (name.endswith("by_module.yml") and not has_ansible_kubernetes_collection()):

@@ -14,6 +14,8 @@ import pytest
 from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import Lab
 
+pytestmark = pytest.mark.slow
+
 DEPLOYMENT = "/apis/apps/v1/namespaces/kube-system/deployments/ovn-central"
 
 

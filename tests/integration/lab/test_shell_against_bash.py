@@ -12,6 +12,8 @@ from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, ProcessFiles
 from harness.addons.lab.shell.interpreter import Shell, Streams, read_nothing
 
+pytestmark = pytest.mark.slow
+
 PRELUDE = "A='one two' B= F=/etc/ovn/ovnnb_db.db IPS=10.0.0.1,10.0.0.2; L=(a 'b c' d); set -- 'x y' z; set -f\n"
 WORDS = [
     *("plain", "'a  b'", '"a $A"', "$A", '"$A"', "$B", '"$B"', "p$A", 'p"$A"s', "a\\ b", '"a\\$b"', "'a\\$b'"),
@@ -118,6 +120,7 @@ def interpret(text: str) -> tuple[int, str, list[str]]:
     )
 
 
+@pytest.mark.needs_system
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda text: text.removeprefix(STATUS)[:50])
 def test_interpreter_matches_bash(script: str) -> None:
     if not all(map(shutil.which, ["bash", "awk", *["jq"] * ("jq" in script)])):

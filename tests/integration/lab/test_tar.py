@@ -15,6 +15,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from tests.support.shell.execution import interpret, run_in_bash
 
+pytestmark = pytest.mark.slow
+
 needs_tar = pytest.mark.skipif(
     not all(map(shutil.which, ("bash", "tar", "gzip", "bzip2", "xz"))), reason="needs GNU tar, gzip, bzip2 and xz"
 )

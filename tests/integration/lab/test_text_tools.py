@@ -11,7 +11,7 @@ import pytest
 from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.text_tools import DECLINED, DIFFERENT, SAME, TOOLS, Comparison, compare, generate
 
-pytestmark = pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason="needs awk, sed and grep")]
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,6 @@ def test_stored_command_matches_or_is_declined(failure: KnownFailure) -> None:
     failure.raise_if_reproduced(describe_differences([compare(failure.state["command"], failure.state["input"])]))
 
 
-@pytest.mark.slow
 @pytest.mark.search("text-tools", sample=100, new=2000, at_least={"awk": 0.4, "sed": 0.5, "grep": 0.7})
 def test_generated_commands_match_or_are_declined(search) -> None:
     """A state has one command for each tool. It counts for a tool if the results are the same."""

@@ -20,6 +20,8 @@ from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
 

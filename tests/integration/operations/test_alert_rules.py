@@ -29,7 +29,7 @@ from tests.support.paths import ROOT
 from tests.support.views import healthy
 
 PROMTOOL = shutil.which("promtool", path=f"{os.environ['PATH']}{os.pathsep}{ROOT / '.make' / 'bin'}")
-pytestmark = pytest.mark.skipif(PROMTOOL is None, reason="needs promtool: run ci/setup.sh tests")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(PROMTOOL is None, reason="needs promtool: run ci/setup.sh tests")]
 
 Alerts = list[tuple[str, str]]
 """The name and the ``database`` label of each alert."""

@@ -15,10 +15,13 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.cli import OLD_NODE, ovnswap
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE)
 
 
+@pytest.mark.core
 def test_server_dry_run_sends_patches_and_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     with (

@@ -15,6 +15,8 @@ from harness.errors import ExitCode
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 OLD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 REMOVE, ADD = PlanRequest("guarded", "remove", OLD), PlanRequest("guarded", "add", SPARE)
 REPLACE = PlanRequest("guarded", "replace", OLD, SPARE)

@@ -17,6 +17,8 @@ from tests.support.cli import OLD_NODE, SIM, ovnswap
 from tests.support.operations.backend_adapter import USER
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 REVIEW = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
 
 

@@ -26,6 +26,8 @@ from harness.tape import Tape
 from tests.support.backups import create_backup
 from tests.support.operations.backend_adapter import connect_kube_executor
 
+pytestmark = pytest.mark.slow
+
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", *range(2, 8))]
 RECENT = Versions((1, 30), "v1.13.15", "3.1")
 

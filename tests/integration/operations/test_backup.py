@@ -30,6 +30,8 @@ from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 NB, SB = DATABASES
 
 

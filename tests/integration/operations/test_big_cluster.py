@@ -21,6 +21,8 @@ from harness.runner import run
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 from tests.support.views import A, B, C, D, E, healthy
 
+pytestmark = pytest.mark.slow
+
 NODE = "kube-ovn-control-plane"
 WORKER, NODES = f"{NODE}7", 8
 ROLLING_UPDATE, ON_DELETE = "v1.13.15", "v1.11.17"

@@ -19,6 +19,8 @@ from tests.support.operations.operators import Operators
 from tests.support.operations.step_hooks import call_before_steps
 from tests.support.truth.unhealed import FAULTS, ROLES, Trial, accepts_writes, find_leaders_without_writes, run_trial
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 A, B, C, D = SPEC.node_names()
 OPTIONS = ("--yes", "--no-write-probe")
@@ -59,7 +61,6 @@ def verify(operators):
     return result.exit_code, {check["id"]: check["verdict"] for check in json.loads(result.stdout)["checks"]}
 
 
-@pytest.mark.slow
 @pytest.mark.essential
 @pytest.mark.parametrize("advice", ["resume", "rollback"])
 @pytest.mark.parametrize("firewall", FIREWALLS)
@@ -92,7 +93,6 @@ def test_change_stops_with_old_members_serving_and_advice_works(lab, operators, 
     assert find_leaders_without_writes(lab) == []
 
 
-@pytest.mark.slow
 def test_removal_is_refused_only_if_blocked_member_stays(lab, operators):
     block(lab, B)
     result = operators.type("apply", "remove", C, *OPTIONS)
@@ -102,7 +102,6 @@ def test_removal_is_refused_only_if_blocked_member_stays(lab, operators):
     assert find_leaders_without_writes(lab) == []
 
 
-@pytest.mark.slow
 def test_resume_fails_until_port_is_open_if_only_last_step_is_left(lab, operators, monkeypatch):
     with monkeypatch.context() as patch:
         call_before_steps(patch, lambda number, total, _: number == total and block(lab, D))
@@ -126,7 +125,6 @@ def test_status_and_verify_fail_only_while_port_is_blocked(lab, operators):
     assert (code, verdicts["CLIENT-PORTS"]) == (ExitCode.OK, "ok")
 
 
-@pytest.mark.slow
 def test_check_that_cannot_run_is_reported_and_does_not_block(lab, operators, monkeypatch):
     monkeypatch.setattr(client_ports, "PROBE_SCRIPT", "echo 'sh: cannot fork' >&2; exit 2")
     result = operators.type("apply", "replace", B, "--with", D, *OPTIONS)
@@ -146,7 +144,6 @@ TRIALS = [
 ESSENTIAL_TRIALS = [trial for trial in TRIALS if trial.fault == "clients-only" and trial.verb == "replace"]
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("unhealed-faults", 12)
 @pytest.mark.parametrize(
     "trial",

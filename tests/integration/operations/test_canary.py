@@ -19,6 +19,8 @@ from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 ALLOCATED = {"ovn.kubernetes.io/allocated": "true"}
 
 

@@ -14,6 +14,8 @@ from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 APPLY = ("--yes", "--no-writes")
 RECOVER = ("recover", "--gone", B, "--gone", C)

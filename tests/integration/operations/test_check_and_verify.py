@@ -16,6 +16,8 @@ from tests.support.cli import OLD_NODE, SIM, TEXT, error_message, ovnswap
 from tests.support.messages import mentions
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("replace", OLD_NODE, "--with", SPARE)
 

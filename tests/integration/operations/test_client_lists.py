@@ -14,6 +14,8 @@ from tests.support.operations.operators import Operators
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_writes import can_controller_write
 
+pytestmark = pytest.mark.slow
+
 CONTROLLER, OVS = ("Deployment", "kube-ovn-controller"), ("DaemonSet", "ovs-ovn")
 YES = ("--yes", "--no-write-probe")
 METRIC = f'ovnswap_findings{{id="{CLIENT_CANNOT_CONNECT}",verdict="refused"}} 1'

@@ -20,6 +20,8 @@ from harness.report.run_live import LiveReporter
 from tests.support.operations.operators import Operators
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")
 
@@ -49,7 +51,6 @@ def test_only_repeated_sigterm_forces_immediate_stop(control: RunControl) -> Non
             signal.raise_signal(signal.SIGTERM)
 
 
-@pytest.mark.slow
 def test_apply_finishes_both_kicks_after_repeated_sighup(operators: Operators) -> None:
     operators.before("kick", lambda: signal.raise_signal(signal.SIGHUP))
     assert operators.type(*REPLACE).exit_code == ExitCode.STOPPED_SAFE

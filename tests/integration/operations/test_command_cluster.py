@@ -21,6 +21,8 @@ from tests.support import api_server, team_procedures
 from tests.support.lab.real_kubernetes import INSTALL_DIR
 from tests.support.views import C
 
+pytestmark = pytest.mark.slow
+
 RUN_SERVER, OTHER_SERVER = "http://127.0.0.1:1", "http://127.0.0.1:2"
 YES = ("--yes", "--no-write-probe")
 
@@ -99,7 +101,6 @@ def connect_with(server, user):
     return api.connect(path, "prod")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("source", ["token file", "plugin", "oidc", "pod"])
 @pytest.mark.needs_api_server  # ci/kubernetes.sh also downloads these clients.
 @pytest.mark.parametrize("command", ["bin/kubectl get --raw /api/v1/secrets", "clients/newest/bin/helm list"])
@@ -156,7 +157,6 @@ def test_kubeconfig_is_private_and_removed_on_system_without_nameless_files(serv
     assert json.loads(content)["clusters"][0]["cluster"]["server"] == connection.server
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("action", ["resume", "abort"])
 def test_commands_select_their_cluster_after_interruption(operators, tmp_path, monkeypatch, action):
     def command(word, _node="", **options):

@@ -17,6 +17,8 @@ import pytest
 from harness.operations.custom.command_process import CommandProcess, Watchdog
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 PARENT = """
 import signal, sys
 from harness.operations.custom.command_process import CommandProcess, Watchdog

@@ -28,6 +28,8 @@ from tests.support.golden import check
 from tests.support.hidden_programs import hide_installed_ovs
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 FILES = ("pods.txt", "nb.txt", "sb.txt")
 REMOVE = ("remove", OLD_NODE)
 RUNBOOK = "kubectl ko nb kick <ID>\nkubectl label node <NODE> kube-ovn/role-\n"
@@ -136,7 +138,6 @@ def test_gate_snapshot_is_same_on_busy_machine(tmp_path: Path, monkeypatch: pyte
     record("gate", OFFLINE["gate"], result, tmp_path)
 
 
-@pytest.mark.slow
 def test_output_after_killed_run_matches_snapshot(
     operators: Operators, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -20,6 +20,8 @@ from tests.support.operations.operators import LEASE, Killed
 from tests.support.team_procedures import WORDS
 from tests.support.views import A, B, C, D
 
+pytestmark = pytest.mark.slow
+
 YES = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", C, "--with", D)
 MAX_STEPS = 41
@@ -77,7 +79,6 @@ def test_apply_runs_commands_in_order_and_stores_no_secret(operators, log):
     assert "hunter2" not in journal.read_text() + result.stdout + str(read_runs(operators))
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("kills between commands", 24)
 @pytest.mark.parametrize("action", ["resume", "abort", "abort --rollback"])
 @pytest.mark.parametrize(("function", "kind"), [("replace", "started"), ("replace_with_handover", "done or skipped")])
@@ -174,7 +175,6 @@ def test_failed_command_stops_run_until_it_is_resumed(operators, log, word):
     assert log.read_text().split() == WORDS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("retry", ["resume", "abort --rollback"])
 def test_rollback_stays_open_until_its_cleanup_succeeds(operators, log, retry):
     operators.killed_at("inventory", *REPLACE, *using("replace"))

@@ -26,6 +26,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 from tests.support.truth.two_clusters import read_uid
 
+pytestmark = pytest.mark.slow
+
 A, B, C = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 RECOVER = PlanRequest("guarded", "recover", "")
 OUTAGES = {

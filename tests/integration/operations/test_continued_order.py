@@ -17,6 +17,8 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Progress, Runner
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 RELEASES = {
     "recent": Versions((1, 34), "v1.16.2", "3.5"),
     "no-deletion-cost": Versions((1, 20), "v1.13.15", "3.1"),

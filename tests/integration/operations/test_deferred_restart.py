@@ -30,6 +30,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=2, versions=Versions((1, 30), "v1.14.20", "3.5"))
 A, B, C, D, E = SPEC.node_names()
 OPTION = "--defer-ovs-restart"
@@ -78,7 +80,6 @@ def test_required_count_is_smallest_that_meets_every_quorum(members):
     assert not all(min(quorum) < required - 1 for quorum in quorums)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", ROUTES)
 def test_replacement_restarts_no_ovs_pod(lab, route, tmp_path):
     view, before = lab.view(), ovs_pods(lab)
@@ -87,7 +88,6 @@ def test_replacement_restarts_no_ovs_pod(lab, route, tmp_path):
     assert ovs_pods(lab) == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("command", "third"), [("resume", D), ("abort --rollback", C)])
 def test_stopped_run_keeps_option(lab, operator, command, third):
     before = ovs_pods(lab)
@@ -142,7 +142,6 @@ def test_second_replacement_updates_list_before_kick(deferred, options, is_dead)
     scenario.assert_end(scenario.swap(deferred, plan))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("route", ["apply", "plan.sh"])
 def test_plan_that_updates_list_first_runs_and_passes_lint(deferred, route, tmp_path):
     view = deferred.view()
@@ -201,7 +200,6 @@ def test_input_without_pods_allows_deferral_only_after_complete_rollout(lab, upd
     assert guarded.replace(view, C, D, DEFER).defers_ovs_restart == is_deferred
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["plan.json", "plan.md", "plan.sh"])
 def test_export_passes_lint_and_rehearsal(name, tmp_path):
     path = str(tmp_path / name)

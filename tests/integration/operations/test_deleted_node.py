@@ -25,6 +25,8 @@ from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import RECENT, LabApi
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 CONFIRMED = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, *CONFIRMED)
@@ -62,7 +64,6 @@ def assert_members(operators: Operators, *names: str) -> None:
     assert run_record.unfinished(records(operators)) is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("action", ["backup", "label_node", "kick"])
 def test_run_finishes_if_old_node_is_deleted_while_it_runs(operators: Operators, action: str) -> None:
     power_off(operators, OLD)
@@ -72,7 +73,6 @@ def test_run_finishes_if_old_node_is_deleted_while_it_runs(operators: Operators,
     assert_members(operators, FIRST, THIRD, SPARE)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "has_address"),
     [(("resume", *CONFIRMED), True), (("resume", *CONFIRMED), False), (JOB, True), (JOB, False), (REPLACE, True)],
@@ -92,7 +92,6 @@ def test_killed_run_continues_after_old_node_is_deleted(
     assert operators.type(*JOB).exit_code == ExitCode.OK, "the Job must recognize the completed change by its name"
 
 
-@pytest.mark.slow
 def test_status_and_rollback_point_to_resume_if_old_node_is_deleted(operators: Operators) -> None:
     power_off(operators, OLD)
     operators.killed_at("from sb", *REPLACE)
@@ -110,7 +109,6 @@ def test_status_and_rollback_point_to_resume_if_old_node_is_deleted(operators: O
     assert_members(operators, FIRST, THIRD, SPARE)
 
 
-@pytest.mark.slow
 def test_rollback_removes_new_node_after_it_is_deleted(operators: Operators) -> None:
     operators.killed_at("roll pod 2", *REPLACE)
     power_off(operators, SPARE)
@@ -121,7 +119,6 @@ def test_rollback_removes_new_node_after_it_is_deleted(operators: Operators) -> 
     assert_members(operators, FIRST, OLD, THIRD)
 
 
-@pytest.mark.slow
 def test_job_is_retried_if_step_fails_to_find_deleted_node(operators: Operators) -> None:
     def fail() -> None:
         delete(operators, OLD)
@@ -172,7 +169,6 @@ def test_plan_uses_recorded_address_if_node_was_recreated_with_another(operators
     assert OLD not in [getattr(step, "node", "") for step in plan.steps]
 
 
-@pytest.mark.slow
 def test_removal_from_kubernetes_continues_after_node_is_deleted(tmp_path, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(executors.create("sim", ClusterSpec(members=4, versions=RECENT))) as lab:
         operators = Operators(lab, tmp_path, monkeypatch)
@@ -185,7 +181,6 @@ def test_removal_from_kubernetes_continues_after_node_is_deleted(tmp_path, monke
         assert_members(operators, FIRST, THIRD, SPARE)
 
 
-@pytest.mark.slow
 def test_removal_to_two_members_resumes_if_old_node_is_deleted(operators: Operators) -> None:
     def lose_old_node() -> None:
         operators.lab.inject(Fault(FaultKind.NODE_DOWN, (OLD,)))

@@ -24,6 +24,8 @@ from tests.support.operations.backend_adapter import METHOD, LabApi
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 VERBS = {"read": "get", "replace": "update"}
 """The RBAC verbs that differ from the method names of the package ``kubernetes``."""
 GROUPS = {"core": "", "apps": "apps", "leases": "coordination.k8s.io"}

@@ -21,6 +21,8 @@ from tests.support.operations.backend_adapter import finished_job, lab  # noqa: 
 from tests.support.operations.operators import Operators
 from tests.support.views import A, B, C, healthy
 
+pytestmark = pytest.mark.slow
+
 ERROR = "exec: admission webhook NO-EXEC denied the request"
 DENIED = ExecResult(ExecOutcome.NOT_STARTED, None, b"", b"", ERROR)
 Blocker = Callable[..., Operators]
@@ -124,7 +126,6 @@ def test_status_reports_unresponsive_servers_if_exec_shows_they_are_down(
     assert [finding["id"] for finding in findings(block_exec(A, B, C, result=result))] == ["no-answer"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("everywhere", [True, False])
 def test_resume_waits_until_exec_works_again(
     lab: SimulatedExecutor,  # noqa: F811

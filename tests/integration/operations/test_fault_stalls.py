@@ -24,6 +24,8 @@ from tests.support.truth.fault_stalls import (
     measure_idle_stall,
 )
 
+pytestmark = pytest.mark.slow
+
 SLICES = 20
 """The number of test cases into which the runs of one change and one fault are divided."""
 

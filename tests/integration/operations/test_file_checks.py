@@ -11,6 +11,8 @@ from harness.cluster import Database
 from harness.cluster.file_check import MAX_CHECK_ATTEMPTS
 from harness.errors import ExitCode
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 APPLY = ("--yes", "--no-writes")
 GAP = "/etc/ovn/ovnsb_db.db: record 9 with index 61 skips past expected index 58"
@@ -59,7 +61,6 @@ def test_apply_restarts_no_pod_if_file_is_damaged(operators, monkeypatch):
     assert [pod.name for pod in operators.lab.view().pods] == pods
 
 
-@pytest.mark.slow
 def test_apply_stops_at_file_damaged_after_preflight_and_resumes_once_it_is_intact(operators, monkeypatch):
     fail_check(monkeypatch, GAP, times=MAX_CHECK_ATTEMPTS, passes=1)
     pod = operators.lab.view().central_pod(B).name
@@ -70,7 +71,6 @@ def test_apply_stops_at_file_damaged_after_preflight_and_resumes_once_it_is_inta
     assert result.exit_code == ExitCode.OK, result.output
 
 
-@pytest.mark.slow
 def test_repair_replaces_only_server_with_damaged_file(operators, monkeypatch):
     def server_ids():
         return [dict(operators.lab.view().statuses(database))[B].server_id for database in Database]

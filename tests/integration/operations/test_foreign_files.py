@@ -17,6 +17,8 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.runner.runner import run
 from tests.support.operations.backend_adapter import RECENT
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
 

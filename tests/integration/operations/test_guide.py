@@ -15,6 +15,8 @@ from tests.support.messages import mentions
 from tests.support.operations.operators import Operators
 from tests.support.step_lookup import number
 
+pytestmark = pytest.mark.slow
+
 REMOVE = ("guide", "remove", OLD_NODE)
 
 
@@ -97,7 +99,6 @@ def test_guide_refuses_to_start_if_member_file_is_damaged(operators: Operators) 
     assert mentions(error_message(result), "sb", "kube-ovn-control-plane3")
 
 
-@pytest.mark.slow
 def test_guide_shows_commands_only_after_blocked_step_becomes_safe(
     operators: Operators, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,8 @@ from harness.rehearsal.faults.initial import inject_initial_faults
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 SECOND, THIRD = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 RECOVER = ("recover", "--gone", SECOND, "--gone", THIRD)
 LOST = (("wipe", SECOND), ("wipe", THIRD))

@@ -12,6 +12,8 @@ from tests.support.operations.backend_adapter import lab, real  # noqa: F401
 from tests.support.operations.operators import Operators
 from tests.support.views import A, B, C
 
+pytestmark = pytest.mark.slow
+
 
 def list_helper_pods(lab):
     pods = lab.kube.store.list("Pod", "kube-system", "app=ovnswap-files")

@@ -33,6 +33,8 @@ from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import RECENT, connect_kube_executor, lab, real  # noqa: F401
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 NODES = [f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4)]
 
 

@@ -13,7 +13,7 @@ from tests.support.operations.operators import Operators
 OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in (2, 3, 4))
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-write-probe")
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 
 @pytest.mark.parametrize("step", ["from nb", "resume ovn-central"])

@@ -21,7 +21,7 @@ from tests.support.operations.operators import LEASE, Killed
 from tests.support.restores.clusters import needs_ovsdb_tool, open_simulated_cluster
 from tests.support.restores.workload import Workload
 
-pytestmark = [pytest.mark.slow, needs_ovsdb_tool]
+pytestmark = [pytest.mark.slow, needs_ovsdb_tool, pytest.mark.essential]
 SPEC = ClusterSpec(members=3, versions=RECENT)
 A, B, C = SPEC.node_names()
 NEW_FIELDS = ("backup_digest", "method", "old_cluster_id", "has_changed_files", "unconfirmed", "installed")

@@ -14,6 +14,8 @@ from tests.support.known_failures import KnownFailure, find_unlisted, stored_cas
 from tests.support.operations.interruption_matrix import RESTORES, SIZES, Case, list_cases, measure_size, run_case
 from tests.support.restores.clusters import needs_ovsdb_tool
 
+pytestmark = pytest.mark.slow
+
 ALWAYS = {
     "replace-3-kill-start-17-resume",  # The new node has joined, and the old one is still a member.
     "replace-5-kill-start-19-same",

@@ -24,6 +24,8 @@ from harness.report.exports.rollback import format_reverse_commands
 from tests.support.cli import ovnswap
 from tests.support.operations.operators import LEASE, Operators
 
+pytestmark = pytest.mark.slow
+
 ADDRESSES = tuple(f"192.168.7.{number}" for number in range(21, 25))
 PUBLIC_ADDRESSES = tuple(f"198.51.100.{number}" for number in range(41, 45))
 YES = ("--yes", "--no-write-probe")

@@ -21,6 +21,8 @@ from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import LEASE, Operators
 from tests.support.released_files import RELEASED_DIR
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE, "--yes")
 OLD = RELEASED_DIR / "journals" / "cut-off.jsonl"

@@ -37,6 +37,8 @@ from tests.support.operations.killed_runs import (
 )
 
 pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.essential,
     pytest.mark.usefixtures("real_ovsdb"),
     pytest.mark.sampled("killed steps", 24),
     pytest.mark.timeout(1800),  # Each kill takes about 15 seconds, or 45 on a busy machine.

@@ -28,6 +28,8 @@ from harness.runner.session import MonitoredExecutor
 from tests.support.cli import ovnswap
 from tests.support.paths import TRANSCRIPTS_DIR
 
+pytestmark = pytest.mark.slow
+
 OLD, NEW = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 LARGE = DatabaseSizes(nb=19, sb=126)
 TIMER, MEMORY = "election-timer-too-short", "memory-limit-too-low"
@@ -87,7 +89,6 @@ def test_timer_advice_removes_warning_and_elections(ovs, sizes):
         assert count_terms_of_restart(lab) == 0
 
 
-@pytest.mark.slow
 def test_memory_advice_removes_warning_and_keeps_quorum():
     with create_lab("3.5.0") as lab:
         set_memory_limit(lab, "1Gi")
@@ -105,7 +106,6 @@ def test_memory_advice_removes_warning_and_keeps_quorum():
         assert min(session.lowest_tolerance.values()) == 0
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("members", "down"), [(2, ()), (3, (OLD,))])
 def test_memory_advice_has_no_commands_if_restart_would_lose_quorum(members, down):
     with create_lab("3.5.0", members=members) as lab:
@@ -114,7 +114,6 @@ def test_memory_advice_has_no_commands_if_restart_would_lose_quorum(members, dow
         assert [(check.id, check.commands) for check in size_findings(lab)] == [(MEMORY, ())]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ovs", ["3.1.0", "3.5.0"])
 @pytest.mark.parametrize("down", [(), (OLD,)], ids=["live", "dead"])
 def test_size_changes_stall_but_not_plan(ovs, down):
@@ -129,7 +128,6 @@ def test_size_changes_stall_but_not_plan(ovs, down):
     assert 10 < stalls[1] < 60
 
 
-@pytest.mark.slow
 def test_estimate_includes_member_that_is_down():
     with create_lab(sizes=None, down=(OLD,)) as lab:
         plan, started = guarded.replace(lab.view(), OLD, NEW), lab.now()
@@ -155,7 +153,6 @@ def write_cluster_file(path: Path, sb_bytes: int) -> str:
     return str(path)
 
 
-@pytest.mark.slow
 def test_plan_and_rehearsal_use_size_in_cluster_file(tmp_path):
     digests, planned, rehearsed = set(), [], []
     for size in (1000, 3 * MIB, 100 * MIB):

@@ -35,6 +35,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import PlanOperator
 from tests.support.truth.terminal import Terminal
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 NB = Database.NB
 
@@ -85,6 +87,7 @@ def test_recover_keeps_running_cluster_if_copy_option_names_its_node(verb, lab, 
     assert set(health.member_hosts(real.view(), NB)) == {node.address for node in real.view().nodes}
 
 
+@pytest.mark.unsampled
 @pytest.mark.parametrize("verb", ["repair", "readdress", "add"])
 def test_plans_refuse_to_clear_only_copy_and_recover_uses_it(verb, lab, tmp_path, monkeypatch):
     real = connect_kube_executor(lab, tmp_path, monkeypatch)

@@ -17,6 +17,8 @@ from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import Watch
 
+pytestmark = pytest.mark.slow
+
 OLD = "kube-ovn-control-plane2"
 REBOOT = FaultPlan(
     (TimedFault(0, Fault(FaultKind.NODE_DOWN, (OLD,))), TimedFault(60, Fault(FaultKind.NODE_UP, (OLD,))))

@@ -16,6 +16,8 @@ from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations import apply
 from tests.support.operations.backend_adapter import LabApi, lab, real  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def other(lab, real):
@@ -138,6 +140,7 @@ def test_lock_holder_is_considered_dead_only_in_same_pid_namespace(lab, real, ot
         assert other().acquire("run-2").run_id == "this-run"
 
 
+@pytest.mark.core
 def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, monkeypatch, tmp_path) -> None:
     """The second run starts while the first is planning, and again before it changes replicas and labels."""
     store, codes, plan = operators.lab.kube.store, [], apply.replan

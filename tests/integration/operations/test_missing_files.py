@@ -23,6 +23,8 @@ from tests.support.operations.operators import Operators
 from tests.support.pasted.node_output import add_checksum, remove_checksums
 from tests.support.views import A, B, C
 
+pytestmark = pytest.mark.slow
+
 NB, SB, FINDING = Database.NB, Database.SB, "file-check-failed"
 
 

@@ -29,6 +29,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 from tests.support.truth.two_clusters import read_uid
 
+pytestmark = pytest.mark.slow
+
 DPDK = "ovs-ovn-dpdk"
 SPEC = ClusterSpec(spares=3, versions=Versions((1, 30), "v1.14.20", "3.5"), extra_workloads=(DPDK,))
 A, B, C, D, E, F = SPEC.node_names()

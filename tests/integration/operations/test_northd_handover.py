@@ -32,6 +32,8 @@ from harness.tape import Edit, Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.routes import ROUTES
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 *OUTDATED, NEW = SPEC.node_names()
 FEWEST_RESTARTS = PlanOptions(fewest_restarts=True)
@@ -176,7 +178,6 @@ def test_handover_is_needed_only_before_leader_stops(lab):
     assert needed == {scenario.leader(lab, database) for database in Database}
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("northd handover", 6)
 @pytest.mark.parametrize(
     "versions",
@@ -190,7 +191,6 @@ def test_fault_free_replacement_stalls_briefly(versions, members, role, pause):
     assert measure_stall(versions, members, role, pause) <= 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("route", "seed"), [("apply", 13), ("guide", 13), ("plan.sh", 6)])
 @pytest.mark.parametrize("can_control_northd", [True, False])
 def test_route_stalls_sb_only_without_handover(route, seed, can_control_northd, tmp_path, monkeypatch):

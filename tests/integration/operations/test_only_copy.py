@@ -13,6 +13,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND, HOLDER, SPARE = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1).node_names()
 YES = ("--yes", "--no-write-probe")
 REPLACE = ("apply", "replace", HOLDER, "--with", SPARE, *YES)

@@ -20,6 +20,8 @@ from tests.support.cli import error_message
 from tests.support.operations.operators import LEASE, Operators
 from tests.support.views import LABEL, names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 YES = ("--yes", "--no-write-probe")
 RECOVER = ("apply", "recover", "--gone", A, "--gone", C, *YES)

@@ -23,6 +23,8 @@ from tests.support.operations.backend_adapter import RECENT, LabApi
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def operators(tmp_path, monkeypatch):

@@ -20,6 +20,8 @@ from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.paths import TRANSCRIPTS_DIR
 
+pytestmark = pytest.mark.slow
+
 CLUSTER = TRANSCRIPTS_DIR / "clusters" / "version-1.txt"
 OTHER = {r"172\.18\.0\.": "10.20.30.", "26b37dad": "a1b27dad", r"26b3\b": "a1b2", "646e": "1c4d", "cf4b": "77aa"}
 """Substitutions that make the recorded addresses and IDs differ from a lab's defaults."""

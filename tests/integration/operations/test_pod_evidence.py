@@ -18,6 +18,8 @@ from harness.procedures.diagnosis import findings
 from tests.support.certificates import BUNDLES, install_certificates
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 pod_exec = pytest.importorskip("harness.executors.kube.pod_exec", reason="the package kubernetes is missing")
 
 

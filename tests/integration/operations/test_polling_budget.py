@@ -16,6 +16,8 @@ from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 MEMBER, WORKER = "node1", "node7"
 BUDGETS = {
     ("check", "stop", WORKER): {"requests": 10, "execs": 0, "bytes": 40_000},

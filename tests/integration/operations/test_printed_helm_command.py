@@ -34,7 +34,7 @@ from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import Operators
 from tests.support.views import names_of
 
-pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow]
+pytestmark = [real_kubernetes.needs_real_kubernetes, pytest.mark.slow, pytest.mark.needs_api_server]
 
 HELM_3, HELM_4 = REAL_HELM
 RELEASE, RELEASE_NAMESPACE = "overlay", "default"

@@ -33,6 +33,8 @@ from harness.operations.history import read_run_record
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 GUIDE = ROOT / "docs" / "how-to" / "change-a-node-from-python.md"
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REMOVE = PlanRequest("guarded", "remove", OLD)
@@ -51,7 +53,6 @@ def members(operators: Operators) -> set[str]:
     return {view.name_at(host) for host in health.all_member_hosts(view)}
 
 
-@pytest.mark.slow
 def test_documented_example_replaces_node_without_printing(operators: Operators, cluster: ClusterRef, capsys) -> None:
     (source,) = re.findall(r"(?ms)^```python\n(.*?)^```", GUIDE.read_text(encoding="utf-8"))
     example, before = {}, members(operators)

@@ -32,6 +32,8 @@ from tests.support.cli import error_message
 from tests.support.operations.backend_adapter import RECENT, connect_kube_executor
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 NODE = "kube-ovn-control-plane"
 CHANGES = ((3, "add", f"{NODE}4", ""), (3, "replace", f"{NODE}3", f"{NODE}4"), (4, "remove", f"{NODE}4", ""))
 STALL = 30.0

@@ -19,6 +19,8 @@ from tests.support.truth.lab import Lab
 from tests.support.truth.plan_script import run
 from tests.support.truth.terminal import Terminal
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND, THIRD = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 LOST = (("wipe", SECOND), ("wipe", THIRD))
 

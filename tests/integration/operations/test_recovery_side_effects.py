@@ -24,6 +24,8 @@ from harness.procedures.steps import ConfirmEnd, SetEnv
 from tests.support.operations.operators import Operators
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 NB, SB = Database.NB, Database.SB
 RUN = ("--yes", "--no-write-probe")
@@ -46,7 +48,6 @@ def read_switches(lab) -> tuple[tuple[str, ...], set[str]]:
     return split_list(daemonset.env["OVN_DB_IPS"]), {pod.name for pod in view.pods_of(daemonset.app)}
 
 
-@pytest.mark.slow
 def test_recovery_with_same_members_does_not_restart_switches(operators: Operators) -> None:
     lab = operators.lab
     leave_only_sb_on_kicked_node(lab)
@@ -59,7 +60,6 @@ def test_recovery_with_same_members_does_not_restart_switches(operators: Operato
         recover(lab.view(), (), "", lab.files)
 
 
-@pytest.mark.slow
 def test_recovery_with_fewer_members_updates_switches(operators: Operators) -> None:
     lab = operators.lab
     lab.inject(Fault(FaultKind.NODE_DOWN, (A, C)))
@@ -69,7 +69,6 @@ def test_recovery_with_fewer_members_updates_switches(operators: Operators) -> N
     assert read_switches(lab)[0] == (lab.view().node(B).address,)
 
 
-@pytest.mark.slow
 def test_saved_recovery_that_reorders_switches_still_applies(operators: Operators) -> None:
     lab = operators.lab
     leave_only_sb_on_kicked_node(lab)
@@ -95,7 +94,6 @@ def test_confirm_end_accepts_other_order_only_for_named_complete_list(
     assert (ConfirmEnd(addresses, any_order=any_order).pending(lab.view()) is None) == is_accepted
 
 
-@pytest.mark.slow
 def test_recovery_succeeds_if_kicked_source_responds_only_during_run(operators: Operators) -> None:
     lab = operators.lab
     leave_only_sb_on_kicked_node(lab)
@@ -125,7 +123,6 @@ def test_second_cluster_is_exempt_only_if_discarded_and_before_bootstrap(
     assert bool(monitor.violations) == is_reported
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("step", [2, f"start {MONITOR} again"])
 def test_abort_of_repair_prints_command_that_starts_monitor(operators: Operators, step: int | str) -> None:
     lab = operators.lab

@@ -21,6 +21,8 @@ from tests.support.operations.operators import Operators
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=Versions((1, 33), "v1.15.22", "3.5.4"))
 OLD, B, C, NEW = SPEC.node_names()
 

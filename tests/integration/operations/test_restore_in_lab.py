@@ -13,7 +13,7 @@ from harness.errors import BadInput, ExitCode
 from harness.procedures.restore import restore
 from tests.support.operations.backend_adapter import connect_kube_executor
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 def take_backup(operators, tmp_path, monkeypatch, database):

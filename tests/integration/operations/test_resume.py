@@ -23,6 +23,8 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions, numbers_in
 from tests.support.operations.operators import Operators
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes")
 KILL_POINTS = [
@@ -49,6 +51,7 @@ def members(operators: Operators) -> set[str]:
     return {node.name for node in view.nodes if node.address in hosts}
 
 
+@pytest.mark.unsampled
 @pytest.mark.parametrize("step", KILL_POINTS)
 def test_resume_finishes_killed_run(operators: Operators, step: str) -> None:
     operators.killed_at(step, *REPLACE)

@@ -12,6 +12,8 @@ from harness.cluster import DATABASES, health
 from harness.errors import ExitCode
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 OLD = "kube-ovn-control-plane2"
 PROCEDURE = "site_procedures:remove"
 SOURCE = """
@@ -70,7 +72,6 @@ def test_resume_rejects_python_procedure_for_different_operation(interrupted: Op
     assert interrupted.type("resume", "--procedure", "site_procedures:add", "--yes").exit_code == ExitCode.USAGE
 
 
-@pytest.mark.slow
 def test_abort_back_restores_members(interrupted: Operators) -> None:
     result = interrupted.type("abort", "--back", "--procedure", PROCEDURE, "--yes")
     assert result.exit_code == ExitCode.OK, result.output

@@ -11,6 +11,8 @@ from tests.support.cli import error_message
 from tests.support.operations.operators import Operators
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C = names_of(3)
 YES = ("--yes", "--no-write-probe")
 RECOVER = ("apply", "recover", "--gone", A, "--gone", C, *YES)

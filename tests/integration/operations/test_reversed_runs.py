@@ -19,6 +19,8 @@ from tests.support.safety_rules.routes import follow_runbook
 from tests.support.truth.console import run_command
 from tests.support.truth.rollbacks import STEP_TIMEOUT, Change, Trial
 
+pytestmark = pytest.mark.slow
+
 APPLY = ("--yes", "--no-write-probe")
 
 

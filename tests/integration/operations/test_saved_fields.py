@@ -9,6 +9,8 @@ from harness.errors import ExitCode
 from harness.procedures.steps import SetMinReadySeconds
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")
 ANNOTATION = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.MIN_READY_SECONDS]
@@ -58,14 +60,12 @@ def test_printed_commands_save_and_restore_min_ready_seconds(operators: Operator
     assert f'"{ANNOTATION}":null}}}},"spec":{{"minReadySeconds":120}}' in restore
 
 
-@pytest.mark.slow
 def test_apply_restores_min_ready_seconds_longer_than_step_timeout(operators: Operators) -> None:
     configure(operators, 700)
     assert operators.type("apply", "remove", OLD, "--yes", "--no-writes").exit_code == ExitCode.OK
     assert read_state(operators) == (700, None)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", [("resume",), ("abort", "--back")])
 @pytest.mark.parametrize("step", ["pause ovn-central", "roll pod 2 of"])
 def test_interrupted_run_restores_min_ready_seconds(operators: Operators, step: str, command: tuple) -> None:

@@ -18,6 +18,8 @@ from harness.procedures.planning import lookup
 from harness.procedures.steps import AwaitVoter
 from harness.tape import Tape
 
+pytestmark = pytest.mark.slow
+
 
 def replace_cluster_id(view: ClusterView, cluster_id: str) -> ClusterView:
     reports = (replace(report, status=replace(report.status, cluster_id=cluster_id)) for report in view.reports)

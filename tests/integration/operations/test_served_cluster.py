@@ -28,6 +28,8 @@ from tests.support.operations.pod_ports import SimulatedPodPorts, build_pod
 from tests.support.truth.faults import left_files
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 VERSIONS = Versions((1, 30), "v1.14.41", "3.5.4")
 """A release in which ovs-ovn does not mount the database directory."""

@@ -18,6 +18,8 @@ from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.truth.fault_stalls import FIRST, FOURTH, MARGIN, SECOND, THIRD, V1_15_24
 
+pytestmark = pytest.mark.slow
+
 REPLACEMENT = Case(
     PlanRequest("guarded", "replace", SECOND, FOURTH, fewest_restarts=True), ClusterSpec(spares=1, versions=V1_16_2)
 )

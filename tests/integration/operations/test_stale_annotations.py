@@ -16,6 +16,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D, E = names_of(5)
 ROUTES = {"apply": run_with_runner, "script": run_script, "runbook": run_runbook}
 ANNOTATION = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.PROGRESS_DEADLINE]

@@ -21,6 +21,8 @@ from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.terminal import Terminal
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(
     spares=1, versions=Versions((1, 33), "v1.16.0", "3.5.4"), version_compatibility=CHART_V2_VERSION_COMPATIBILITY
 )
@@ -80,7 +82,6 @@ class Fail(steps.Step):
         raise StepFailed("failed on purpose")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_stopping", [False, True])
 @pytest.mark.parametrize("leaders", [(OLD, NEW), (NEW, OLD)])
 def test_run_ends_stall_although_former_leader_restarts(stall, leaders, is_stopping):
@@ -100,7 +101,6 @@ def test_run_ends_stall_although_former_leader_restarts(stall, leaders, is_stopp
     assert restarts, "no transfer cost quorum, so the test proves nothing"
 
 
-@pytest.mark.slow
 def test_stall_lasts_without_transfer(stall):
     with closing(Lab(SPEC, Tape(seed=1), since=0.0)) as lab:
         stall(lab)
@@ -108,7 +108,6 @@ def test_stall_lasts_without_transfer(stall):
         assert is_sb_stalled_by_lists(lab.view())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("call", ["trouble", "try_for 20 unreachable_leaders"], ids=["waiting", "stopping"])
 def test_script_ends_stall(stall, tmp_path, call):
     with closing(Lab(SPEC, Tape(seed=1), since=0.0)) as lab:
@@ -136,7 +135,6 @@ def test_transfer_is_withheld_if_former_leader_could_not_return(stall):
     assert not can_end_stall(replace(view, workloads=resumed))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_needed", [True, False])
 def test_quorum_loss_after_transfer_is_violation_only_if_transfer_was_needless(stall, monkeypatch, is_needed):
     losses = 0

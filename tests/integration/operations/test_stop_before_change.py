@@ -22,6 +22,8 @@ from tests.support.messages import labeled, numbers_in
 from tests.support.operations.operators import Operators
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 RUN = ("--yes", "--no-write-probe")
 RECOVER = ("apply", "recover", "--gone", A, "--gone", C, *RUN)
@@ -103,7 +105,6 @@ def test_guided_recovery_changes_nothing_if_first_change_is_declined(operators: 
     assert read_state(operators) == before
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("offset", [1, 3, 6])
 def test_recovery_stops_at_announced_step_after_first_change(
     operators: Operators, monkeypatch: pytest.MonkeyPatch, offset: int
@@ -119,7 +120,6 @@ def test_recovery_stops_at_announced_step_after_first_change(
     assert all(operators.lab.view().leader(database) for database in DATABASES)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "change", [("add", D), ("remove", B), ("replace", B, "--with", D), ("repair", C)], ids=lambda change: change[0]
 )
@@ -133,7 +133,6 @@ def test_declined_first_change_leaves_cluster_unchanged(operators: Operators, ch
     assert len(health.members(operators.lab.view(), DATABASES[1])) == len(before[1])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", [("resume",), ("abort",), ("abort", "--rollback")], ids=" ".join)
 def test_continued_run_stops_before_first_change_without_claiming_safety(
     operators: Operators, command: tuple[str, ...]
@@ -148,7 +147,6 @@ def test_continued_run_stops_before_first_change_without_claiming_safety(
     assert len(health.all_member_hosts(operators.lab.view())) == 3
 
 
-@pytest.mark.slow
 def test_resumed_recovery_stops_while_central_is_stopped(operators: Operators) -> None:
     inject(operators, FaultKind.NODE_DOWN, A, C)
     operators.killed_at("bootstrap nb", *RECOVER)

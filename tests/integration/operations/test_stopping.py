@@ -19,6 +19,8 @@ from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.operations.operators import Operators
 from tests.support.step_lookup import titles_of
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE)
 LABELED, FROM_NB, FROM_SB = f"label {SPARE}", "remove 172.18.0.4 from nb", "remove 172.18.0.4 from sb"

@@ -13,6 +13,8 @@ from harness.errors import ExitCode
 from harness.operations import settings
 from tests.support.operations.operators import LEASE, Operators
 
+pytestmark = pytest.mark.slow
+
 MEMBER = "kube-ovn-control-plane3"
 OPEN = RunRecord("1", "add", MEMBER)
 

@@ -30,6 +30,8 @@ from harness.util.tagged_text import find_tag
 from tests.support.operations.operators import Operators
 from tests.support.truth.routes import ROUTES, Scenario, measure
 
+pytestmark = pytest.mark.slow
+
 CHART_V1 = ClusterSpec(spares=1, versions=V1_16_2)
 CHART_V2 = replace(CHART_V1, chart_v2=True, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 A, B, C, SPARE = CHART_V1.node_names()
@@ -123,9 +125,21 @@ def test_transfer_waits_for_checker_that_is_delayed_by_api_server(lab, monkeypat
 
 @pytest.mark.usefixtures("every_transfer_races")
 @pytest.mark.sampled("transfer race", 3)
-@pytest.mark.parametrize("spec", [CHART_V1, CHART_V2], ids=["chart v1", "chart v2"])
-@pytest.mark.parametrize("verb", ["remove", "add", "replace"])
-@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize(
+    ("route", "verb", "spec"),
+    [
+        pytest.param(
+            route,
+            verb,
+            spec,
+            id=f"{route}-{verb}-{chart}",
+            marks=pytest.mark.essential if (route, verb, chart) == ("apply", "remove", "chart v2") else (),
+        )
+        for route in ROUTES
+        for verb in ("remove", "add", "replace")
+        for chart, spec in (("chart v1", CHART_V1), ("chart v2", CHART_V2))
+    ],
+)
 def test_route_keeps_quorum_if_every_transfer_stops_former_leader(route, verb, spec):
     damage = measure(route, Scenario(SEEDS[route], old=A, other_leads=False), spec, verb)
     assert (damage.stopped, damage.lost_rows, damage.has_lost_quorum) == ("", 0, False)

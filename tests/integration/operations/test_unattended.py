@@ -27,6 +27,8 @@ from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 from tests.support.operations.operators import LEASE, Operators
 
+pytestmark = pytest.mark.slow
+
 FIRST, OLD, THIRD, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 JOB = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--unattended", "--no-write-probe")
 STEPS = 28
@@ -84,7 +86,6 @@ def test_successor_waits_one_lease_duration_and_takes_over_from_killed_pod(opera
     assert lease.TTL <= first_step_at[0] - killed_at < 2 * lease.TTL
 
 
-@pytest.mark.slow
 @pytest.mark.core
 def test_successor_finishes_replacement_and_reruns_change_nothing(operators: Operators) -> None:
     kill_pod(operators, "from sb")
@@ -104,7 +105,6 @@ def test_successor_finishes_replacement_and_reruns_change_nothing(operators: Ope
     assert run_pod(operators).exit_code == ExitCode.NEEDS_ATTENTION, "success must imply healthy databases"
 
 
-@pytest.mark.slow
 @pytest.mark.sampled("killed pods", 6)
 @pytest.mark.parametrize("number", range(STEPS))
 def test_successor_finishes_replacement_after_kill_at_any_step(operators: Operators, number: int) -> None:
@@ -217,7 +217,6 @@ def test_unreachable_api_server_has_retryable_exit_code(operators: Operators, mo
     assert run_pod(operators).exit_code == ExitCode.NEEDS_ATTENTION
 
 
-@pytest.mark.slow
 def test_failed_final_check_has_final_exit_code(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
     """A retry would find nothing to do, and would report success."""
     check = execution.check_end_state

@@ -14,8 +14,9 @@ from tests.support.operations.backend_adapter import lab  # noqa: F401
 from tests.support.operations.operators import Operators
 from tests.support.views import D
 
+pytestmark = pytest.mark.slow
 
-@pytest.mark.slow
+
 def test_apply_reports_only_long_backups_as_unobserved(
     lab: SimulatedExecutor,  # noqa: F811
     tmp_path: Path,

@@ -23,6 +23,8 @@ from tests.support.truth.console import run_on_node
 from tests.support.truth.lab import Lab
 from tests.support.views import A, B, C
 
+pytestmark = pytest.mark.slow
+
 NO_ROUTE = "error dialing backend: dial tcp 192.0.2.9:10250: connect: no route to host"
 FORBIDDEN = 'pods "ovn-central-0" is forbidden: User "sre" cannot create resource "pods/exec"'
 UNKNOWN = "gateway says 418"

@@ -18,6 +18,8 @@ from harness.procedures.steps import ClearFiles
 from tests.support.operations.backend_adapter import connect_kube_executor
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 NB = Database.NB
 APPLY = ("--yes", "--no-writes")
@@ -86,7 +88,6 @@ def test_recover_is_refused_if_newest_copy_is_unread(operators, monkeypatch, pro
     assert operators.lab.view().workload("ovn-central").replicas == 3
 
 
-@pytest.mark.slow
 def test_recover_proceeds_without_unreadable_copy_if_its_node_is_declared_gone(operators, monkeypatch):
     strand_newest_copy_on_b(operators.lab)
     kill_program(monkeypatch, "ovsdb-tool", "show-log", on(B))
@@ -94,7 +95,6 @@ def test_recover_proceeds_without_unreadable_copy_if_its_node_is_declared_gone(o
     assert result.exit_code == ExitCode.OK, result.output
 
 
-@pytest.mark.slow
 def test_add_is_refused_until_unreadable_files_on_new_node_are_explicitly_abandoned(operators, monkeypatch):
     leave_files_on_spare(operators.lab)
     kill_program(monkeypatch, "ovsdb-tool", "show-log", on(D))

@@ -25,6 +25,8 @@ from harness.runner._lock_guard import LockGuard
 from harness.scenario import leader
 from tests.support.northd_lock import give_lock_to_follower
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_16_2)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
 

@@ -14,6 +14,8 @@ from harness.procedures.request import PlanRequest, build_plan
 from tests.support.operations.operators import Operators
 from tests.support.user_procedures import MODULE
 
+pytestmark = pytest.mark.slow
+
 OLD = "kube-ovn-control-plane2"
 UNSAFE = f"{MODULE}:remove_and_restart_on_resume"
 
@@ -22,7 +24,6 @@ def count_members(operators: Operators) -> int:
     return len(health.all_member_hosts(operators.lab.view()))
 
 
-@pytest.mark.slow
 def test_apply_change_refuses_saved_plan_that_fails_simulation(
     operators: Operators, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -36,7 +37,6 @@ def test_apply_change_refuses_saved_plan_that_fails_simulation(
     assert count_members(operators) == 3
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", [("resume", "--procedure", UNSAFE), ("apply", UNSAFE, OLD)], ids=lambda c: c[0])
 def test_started_change_is_finished_despite_forecast(operators: Operators, command: tuple[str, ...]) -> None:
     operators.killed_at("from sb", "apply", UNSAFE, OLD, "--yes")

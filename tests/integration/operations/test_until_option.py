@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from harness.errors import BadInput, ExitCode
 from harness.procedures import guarded, steps
 from tests.support.cli import error_of
 from tests.support.operations.operators import Operators
 from tests.support.views import names_of
+
+pytestmark = pytest.mark.slow
 
 _, _, OLD, NEW = names_of(4)
 REPLACE = ("apply", "replace", OLD, "--with", NEW, "--yes", "--no-write-probe")

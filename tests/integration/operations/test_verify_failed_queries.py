@@ -19,6 +19,8 @@ from tests.support.operations.backend_adapter import finished_job
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts, build_pod
 
+pytestmark = pytest.mark.slow
+
 QUERIES = {
     "NORTHD": lambda command: "-t ovn-northd status" in command[-1],
     "PORTS": lambda command: "ports" in command,

@@ -23,6 +23,8 @@ from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
 from tests.support.views import names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 APPLY = ("--yes", "--no-write-probe")
 DAMAGED, CHECK = "file-check-failed", "MEMBER-FILES"

@@ -27,6 +27,8 @@ from tests.support.truth.plan_executor import PlanOperator
 from tests.support.truth.terminal import Terminal
 from tests.support.views import LABEL, names_of
 
+pytestmark = pytest.mark.slow
+
 A, B, C, D = names_of(4)
 APPLY = ("--yes", "--no-write-probe")
 SPEC = ClusterSpec(members=3, spares=1, versions=Versions((1, 34), "v1.16.2", "3.5.4"))

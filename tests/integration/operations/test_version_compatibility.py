@@ -17,6 +17,8 @@ from harness.errors import ExitCode
 from harness.procedures.steps import RollNextPod
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)
 LEADER, SECOND, THIRD, SPARE = SPEC.node_names()
 REPLACE = ("replace", LEADER, "--with", SPARE, "--fewest-restarts")
@@ -49,7 +51,6 @@ def hang(operators: Operators, change: tuple[str, ...], seconds: float = 60.0) -
     return result.stderr
 
 
-@pytest.mark.slow
 def test_apply_replaces_leader_from_saved_plan(operators: Operators, tmp_path: Path) -> None:
     path = tmp_path / "plan.json"
     path.write_text(operators.type("plan", *REPLACE, "-o", "json").stdout)
@@ -59,7 +60,6 @@ def test_apply_replaces_leader_from_saved_plan(operators: Operators, tmp_path: P
     assert not any(pod.restarts for pod in operators.lab.view().pods_of(CENTRAL))
 
 
-@pytest.mark.slow
 def test_apply_shows_log_of_restarting_pod_and_status_names_cause(operators: Operators) -> None:
     assert "\n    ovn-nbctl: " in hang(operators, REPLACE)
     report = json.loads(operators.type("status", "-o", "json").stdout)
@@ -67,7 +67,6 @@ def test_apply_shows_log_of_restarting_pod_and_status_names_cause(operators: Ope
     assert not any("plan repair" in finding["todo"] for finding in report["findings"])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "command", "expected"),
     [
@@ -86,7 +85,6 @@ def test_run_with_crash_looping_member_is_resumed_or_rolled_back(
     assert members(operators) == expected
 
 
-@pytest.mark.slow
 def test_resume_finishes_if_joining_pod_is_in_backoff_after_manual_leadership_transfer(operators: Operators) -> None:
     hang(operators, REPLACE, seconds=400.0)
     operators.lab.move_leadership(Database.NB, LEADER)
@@ -96,7 +94,6 @@ def test_resume_finishes_if_joining_pod_is_in_backoff_after_manual_leadership_tr
     assert members(operators) == {SECOND, THIRD, SPARE}
 
 
-@pytest.mark.slow
 def test_resume_accepts_joining_member_that_crashed(operators: Operators) -> None:
     operators.killed_at("confirm NODE_IPS", "apply", *REPLACE, "--yes")
     for _ in range(2):  # The kubelet only backs off from the second restart on.
@@ -107,7 +104,6 @@ def test_resume_accepts_joining_member_that_crashed(operators: Operators) -> Non
     assert members(operators) == {SECOND, THIRD, SPARE}
 
 
-@pytest.mark.slow
 def test_guide_replaces_leader_and_prints_transfer_command(operators: Operators) -> None:
     result = operators.type("guide", *REPLACE, stdin="r\n" * 40)
     assert result.exit_code == ExitCode.OK, result.output

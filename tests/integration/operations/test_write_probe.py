@@ -29,6 +29,8 @@ from tests.support.cli import OLD_NODE, error_message
 from tests.support.messages import mentions
 from tests.support.operations.operators import Operators
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 REPLACE = ("apply", "replace", OLD_NODE, "--with", SPARE, "--yes")
 OTHERS = {"vendor": "kube-ovn"}

@@ -19,7 +19,7 @@ from harness.operations.backups.files import verify_backups
 from tests.support.kept_rows import routes
 from tests.support.kept_rows.servers import DATABASE, create_cluster, run, send, wait_until
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 SELECT = {"op": "select", "table": "Address_Set", "where": [], "columns": ["_uuid", "name", "external_ids"]}
 
 

@@ -19,6 +19,8 @@ from harness.procedures.steps import FoundCluster
 from tests.support.kept_rows.servers import wait_until
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 NB = Database.NB
 SCHEMA = "/usr/share/ovn/ovn-nb.ovsschema"
 

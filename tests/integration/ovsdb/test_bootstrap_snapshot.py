@@ -19,7 +19,7 @@ from harness.procedures.restore import restore
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import run
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 _, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 
 

@@ -22,7 +22,7 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 from tests.support.operations.step_hooks import call_before_steps
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 OWN, PEER = "127.0.0.2", "127.0.0.3"
 OPEN, BLOCKED, UNKNOWN = PortState.OPEN, PortState.BLOCKED, PortState.UNKNOWN
 ISOLATE = ("unshare", "--net", "--mount", "--pid", "--fork", "--kill-child")

@@ -19,7 +19,7 @@ from harness.errors import ExitCode
 from tests.support.backups import insert, write_backup
 from tests.support.cli import ovnswap
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 NB, FINDING = Database.NB, "cluster-id-mismatch"
 
 

@@ -14,6 +14,8 @@ from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.kind.machine import create_machine, replace_cluster
 from tests.support.kind.substitute import substitute_kind
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.real_ovsdb
 def test_rehearse_compares_crash_on_real_servers_with_prediction(tmp_path: Path, monkeypatch) -> None:

@@ -23,7 +23,7 @@ from tests.support.backups import create_backup, insert, write_backup
 from tests.support.cli import error_of, ovnswap
 from tests.support.views import healthy
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 SUFFIXES = {"gzip": ".gz", "xz": ".xz"}
 each_program = pytest.mark.parametrize("program", SUFFIXES)
 

@@ -21,7 +21,7 @@ from tests.support.kept_rows import routes
 from tests.support.kept_rows.servers import create_cluster, wait_until
 
 NB = Database.NB
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 def manual_command(_file: Path) -> list[str]:

@@ -28,7 +28,7 @@ from harness.executors.ovsdb.requirements import LOOPBACK_VARIABLE, search_path
 from tests.support.messages import addresses_in
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.real_ovsdb
+pytestmark = [pytest.mark.slow, pytest.mark.real_ovsdb]
 
 TIMEOUT = 300.0
 """Timeout in cluster seconds for expected events, which normally take less than a tenth of it."""

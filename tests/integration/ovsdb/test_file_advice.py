@@ -20,7 +20,7 @@ from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.views import A, B, C
 
-pytestmark = needs_kubectl
+pytestmark = [pytest.mark.slow, needs_kubectl]
 NB = Database.NB
 
 

@@ -21,7 +21,7 @@ SCHEMA = {
     "version": "1.0.0",
     "tables": {"T": {"isRoot": True, "columns": {"a": {"type": "string"}}}},
 }
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 def create(directory: Path, rows: int = 1) -> Path:

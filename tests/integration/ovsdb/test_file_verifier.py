@@ -20,7 +20,7 @@ from tests.support.raft_records import record
 
 SB = Database.SB
 TABLES = {"T": {"isRoot": True, "columns": {"a": {"type": "string"}}}}
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 def check(directory: Path, records: bytes, rows: int = 1, free_mib: int = 4096) -> FileState | None:

@@ -16,7 +16,7 @@ from tests.support.kept_rows import routes
 from tests.support.kept_rows.histories import find_gap, generate_events, generate_picks, start_history
 from tests.support.kept_rows.servers import without_uuids
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.essential, pytest.mark.usefixtures("real_ovsdb")]
 
 
 @pytest.fixture

@@ -20,7 +20,12 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
 from harness.rehearsal.verdict import Verdict
 
-pytestmark = [pytest.mark.usefixtures("real_ovsdb"), pytest.mark.sampled("killed recoveries", 12)]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.essential,
+    pytest.mark.usefixtures("real_ovsdb"),
+    pytest.mark.sampled("killed recoveries", 12),
+]
 SECOND, THIRD = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 RECOVERIES = {
     "recover": (PlanRequest("guarded", "recover", ""), (("wipe", SECOND), ("wipe", THIRD)), 31),

@@ -17,7 +17,7 @@ from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResul
 NB = Database.NB
 CONTAINER_REF = ContainerRef("kube-system", "ovn-central-1", "ovn-central")
 PROGRAMS = "sh awk base64 cat cut df du grep gzip gunzip head mkdir mv ovsdb-tool rm sed sha256sum tail truncate wc"
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 @dataclass

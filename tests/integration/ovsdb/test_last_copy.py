@@ -19,6 +19,8 @@ from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner.runner import run
 
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
+
 A, B, C = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
 NB = Database.NB
 TIMEOUT = 600.0

@@ -14,7 +14,7 @@ from harness.scenario import leader, move_leadership_away
 from harness.tape import Tape
 from tests.support.northd_lock import find_active_nodes, give_lock_to_follower
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 # At this scale, a server with the stock probe interval would free the lock after 50 s on the lab's clock.
 SPEC = ClusterSpec(versions=V1_13_OVS_3_1, time_scale=0.2)

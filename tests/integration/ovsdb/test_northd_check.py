@@ -17,6 +17,8 @@ from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
 
+pytestmark = pytest.mark.slow
+
 
 @needs_kubectl
 def test_check_fails_while_every_instance_is_paused(real_ovsdb, tmp_path, monkeypatch):

@@ -15,7 +15,7 @@ from harness.cluster.northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_nor
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 NODES = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 
 

@@ -29,7 +29,7 @@ from tests.support.messages import numbers_in
 from tests.support.views import healthy
 
 NB = Database.NB
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.essential, pytest.mark.usefixtures("real_ovsdb")]
 
 
 @pytest.fixture

@@ -22,6 +22,8 @@ from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.pod_ports import NB, PORTS, RealPodPorts, build_pod, build_port
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def lab(real_ovsdb, tmp_path, monkeypatch):

@@ -34,7 +34,7 @@ from tests.support.operations.pod_ports import RealPodPorts
 from tests.support.truth.explained_commands import read_explained_command
 from tests.support.truth.printed_commands import A, B, C, D, find_kubectl_command
 
-pytestmark = needs_kubectl
+pytestmark = [pytest.mark.slow, needs_kubectl]
 NB = Database.NB
 REPLACE = ("check", "replace", C, "--with", D)
 RECOVER = PlanRequest("guarded", "recover", "")

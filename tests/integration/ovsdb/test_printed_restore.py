@@ -13,6 +13,8 @@ from harness.procedures import steps
 from tests.support.backups import create_backup
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 KUBECTL = 'kubectl() { while [ "$1" != -- ]; do shift; done; shift; cat | "$@"; }'
 """A replacement for ``kubectl exec -i``, which also gives the command a pipe as its standard input."""
 

@@ -21,7 +21,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 
 @pytest.fixture

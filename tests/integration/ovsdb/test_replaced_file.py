@@ -11,6 +11,8 @@ import pytest
 from harness.cluster import Database
 from harness.executors.kube import ovsdb_commands
 
+pytestmark = pytest.mark.slow
+
 NB = Database.NB
 SCHEMA = "/usr/share/ovn/ovn-nb.ovsschema"
 

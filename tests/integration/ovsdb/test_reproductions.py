@@ -14,6 +14,8 @@ import pytest
 from tests.support.conformance import ovs_installations
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 SCRIPTS = sorted((ROOT / "examples" / "reproductions").glob("*.sh"))
 NOT_AFFECTED, AFFECTED = 0, 1
 PRE_VOTE_FIXES = {(3, 3): 8, (3, 4): 5, (3, 5): 3, (3, 6): 2}

@@ -16,6 +16,8 @@ from tests.support.lab.session import start_lab
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.pod_ports import NB, RealPodPorts
 
+pytestmark = pytest.mark.slow
+
 
 def test_restore_names_ports_before_confirmation_and_in_result(real_ovsdb, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))

@@ -25,7 +25,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestoreBackup, StageBackup
 from tests.support.kept_rows.servers import call, wait_until
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.essential, pytest.mark.usefixtures("real_ovsdb")]
 NB, SB = Database.NB, Database.SB
 SWITCHES = ("ls0", "ls1", "ls2")
 PORTS = [f"pod{number}" for number in range(12)]

@@ -11,7 +11,7 @@ import pytest
 from harness.report.plan_script import required_functions
 from tests.support.member_files import DAMAGED_FILES, INTACT_FILES
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 
 RUN_LOCALLY = """k() {
   echo >>calls

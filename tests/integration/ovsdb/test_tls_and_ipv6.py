@@ -29,6 +29,7 @@ IMAGE = ROOT / "ci" / "kind" / "image"
 
 REQUIRED_PROGRAMS = ("ip", "openssl", "ovsdb-server", "ovn-northd", "ovn-nbctl")
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.real_ovsdb,
     pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root"),
     pytest.mark.skipif(not all(map(shutil.which, REQUIRED_PROGRAMS)), reason=f"needs {', '.join(REQUIRED_PROGRAMS)}"),

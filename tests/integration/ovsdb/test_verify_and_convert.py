@@ -17,7 +17,7 @@ from tests.support.backups import create_backup, delete, insert, write_backup
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import numbers_in
 
-pytestmark = pytest.mark.usefixtures("real_ovsdb")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]
 RETRIED = insert(1, "a"), insert(2, "retried"), insert(3, "retried"), insert(4, "b")
 
 

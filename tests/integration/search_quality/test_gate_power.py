@@ -22,7 +22,7 @@ from harness.rehearsal.single_run import Verdict
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
-pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 
 OLD_NODE = "kube-ovn-control-plane3"
 
@@ -209,7 +209,6 @@ def test_mutation_is_translated_to_matching_step_in_plan_for_other_cluster() -> 
     assert clusters.translate_mutation(f"drop {keep}", default_cluster.plan, dead.plan) == ""
 
 
-@pytest.mark.slow
 def test_leadership_transfer_by_runner_does_not_violate_precondition_of_blocked_step() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:replace")[0])[0]
     step = mutations.make_step_keys(default_cluster.plan).index("ResumeRollout(ovn-central)") + 1

@@ -21,6 +21,8 @@ from tests.support.cli import ovnswap
 from tests.support.generated import checks, procedures
 from tests.support.generated.oracle import FileOracle
 
+pytestmark = pytest.mark.slow
+
 A, B, C, SPARE = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 
 
@@ -52,13 +54,11 @@ def test_check_never_says_go_if_fault_free_run_loses_quorum(search):
 # -- procedures on which a verdict was once wrong ---------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_function_that_stops_without_fault_fails_although_rerun_would_finish():
     run = single_run.run(checks.build_case(5))
     assert (run.ends, run.has_failed) == (("stopped",), True)
 
 
-@pytest.mark.slow
 def test_single_run_fails_like_gate_if_function_is_refused_without_fault():
     arguments = ("replace", C, "--with", SPARE, "--procedure", procedures.name_of(1013))
     result = ovnswap("rehearse", *arguments, "--no-faults", "-o", "json")
@@ -84,7 +84,6 @@ def test_oracle_measures_outage_and_finds_wiped_rows():
         assert oracle.find_lost_rows(Database.NB, rows) == set(rows) != set()
 
 
-@pytest.mark.slow
 def test_oracle_check_fails_if_quorum_loss_is_not_reported(monkeypatch):
     monkeypatch.setattr(checks, "load_case", lambda _search: Case(PlanRequest("documented", "remove", B)))
     monkeypatch.setattr(WorstMargin, "on_quorum", lambda _self, _sample: None)

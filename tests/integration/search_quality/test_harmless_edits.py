@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.support.harmless_edits import EDITS
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.slow
 
 
 def test_every_harmless_edit_applies_to_its_example() -> None:

@@ -17,7 +17,7 @@ from harness.rehearsal.case import Case, Position
 from harness.rehearsal.search.shrink import ShrinkResult
 from harness.tape import ScheduleSource
 
-pytestmark = pytest.mark.sampled("searches", 6)
+pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 MAX_RUNS = 300
@@ -42,6 +42,7 @@ def minimized(search_result: hunt.SearchResult) -> ShrinkResult:
     return hunt.minimize(search_result.summary)
 
 
+@pytest.mark.unsampled
 def test_search_finds_lost_acknowledged_writes(search_result: hunt.SearchResult) -> None:
     assert search_result.summary is not None, f"no failure found in {search_result.runs} runs"
     assert any(reason.startswith("S17") for reason in search_result.summary.reasons)

@@ -18,6 +18,8 @@ from harness.addons.gate.subject import built_in_subjects, subjects_from_file
 from harness.procedures import steps
 from tests.support.cli import ovnswap
 
+pytestmark = pytest.mark.slow
+
 MODULE = """
 import dataclasses
 from harness.procedures import guarded, steps
@@ -32,7 +34,6 @@ def remove(view, name, options):
 PASSED = GateVerdict(Counter())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutation", "has_baseline", "outcome"),
     [
@@ -77,7 +78,6 @@ def test_failure_that_original_shares_does_not_kill_mutant() -> None:
     assert GateVerdict(Counter([(RUN, "stuck: P5")])).classify(original) == (RUN, "stuck: P5")
 
 
-@pytest.mark.slow
 def test_mutant_of_fixed_procedure_is_gated_as_saved_plan() -> None:
     (subject,) = built_in_subjects("documented:add")
     cluster = mutant_clusters(subject)[0]
@@ -86,7 +86,6 @@ def test_mutant_of_fixed_procedure_is_gated_as_saved_plan() -> None:
     assert verdict.reasons[LINT, "NO-SCALE"] == 1
 
 
-@pytest.mark.slow
 def test_mutant_of_export_is_compared_with_exported_steps(tmp_path: Path) -> None:
     path = tmp_path / "plan.md"
     assert ovnswap("plan", "remove", "kube-ovn-control-plane3", "--backend", "sim", "-f", str(path)).exit_code == 0
@@ -96,7 +95,6 @@ def test_mutant_of_export_is_compared_with_exported_steps(tmp_path: Path) -> Non
     assert verdict.classify(PASSED) == (LINT, "UNSEEN")
 
 
-@pytest.mark.slow
 def test_mutants_option_uses_baseline() -> None:
     options = ("--mutants", "--against", "guarded", "--members", "3", "--runs", "1", "--jobs", "1", "-o", "json")
     result = ovnswap("gate", "guarded:remove", *options, "--time-budget", "all")

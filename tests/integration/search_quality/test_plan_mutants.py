@@ -12,6 +12,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.addons.gate.mutation import runs
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -22,7 +23,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
 
-pytestmark = pytest.mark.sampled("searches", 6)
+pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 OLD_NODE = "kube-ovn-control-plane3"
 CASE = Case(
@@ -63,7 +64,7 @@ def test_unmutated_plan_completes_with_every_seed(healthy: Sequence[RunSummary])
     assert [runs.describe_regression(summary, summary) for summary in healthy] == [""] * len(SEEDS)
 
 
-@pytest.mark.parametrize("mutation", EXPECTED_REASONS)
+@pytest.mark.parametrize("mutation", mark_cases(EXPECTED_REASONS, pytest.mark.core, "drop Remove(nb, 172.18.0.5)"))
 def test_plan_mutant_is_detected_with_expected_reason(healthy: Sequence[RunSummary], mutation: str) -> None:
     mutant_runs = (single_run.run(replace(base.case, mutation=mutation)) for base in healthy)
     reason = next(

@@ -12,6 +12,7 @@ import pytest
 
 from bench import hunt
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run
@@ -22,7 +23,7 @@ from harness.rehearsal.statistics import violated_invariants
 from harness.tape import ScheduleSource
 from tests.support.fake_raft import mutants
 
-pytestmark = pytest.mark.sampled("searches", 6)
+pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 OLD_NODE = "kube-ovn-control-plane3"
 REMOVE = Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1))
@@ -69,7 +70,9 @@ def violates(identity: str) -> Callable[[RunSummary], bool]:
     return lambda summary: summary.has_failed and identity in violated_invariants(summary)
 
 
-@pytest.mark.parametrize("mutant", MUTANTS, ids=[mutant.rule.__name__ for mutant in MUTANTS])
+@pytest.mark.parametrize(
+    "mutant", mark_cases(MUTANTS, pytest.mark.core, "votes_twice", name_of=lambda mutant: mutant.rule.__name__)
+)
 def test_search_finds_and_shrinks_raft_mutant(mutant: RaftMutant, monkeypatch: pytest.MonkeyPatch) -> None:
     mutant.rule(monkeypatch)
     result = hunt.hunt(REMOVE, RUNS, mutant.fault_types)

@@ -27,6 +27,8 @@ from harness.procedures import mutations
 from tests.support.default_faults import use_default_faults
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
 EVIDENCE = ROOT / "bench" / "results.md"
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run
@@ -14,7 +15,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.tape import ScheduleSource
 
-pytestmark = pytest.mark.sampled("searches", 6)
+pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
 FIRST, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane3"
 CASE = Case(
@@ -34,7 +35,7 @@ MAX_SHRINK_RUNS = {
 """The maximum number of shrinking runs, by mutation."""
 
 
-@pytest.mark.parametrize("mutation", MAX_SHRINK_RUNS)
+@pytest.mark.parametrize("mutation", mark_cases(MAX_SHRINK_RUNS, pytest.mark.unsampled, "drop ScaleIn(ovn-central, 2)"))
 def test_shrinking_removes_all_faults_that_mutant_does_not_need_to_fail(mutation: str) -> None:
     failed = single_run.run(replace(CASE, mutation=mutation, hits=NOISE))
     assert failed.has_failed

@@ -20,7 +20,7 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
 
-pytestmark = [pytest.mark.ovn(backends=["sim"]), pytest.mark.usefixtures("faults_of_0_6")]
+pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["sim"]), pytest.mark.usefixtures("faults_of_0_6")]
 
 FIRST, LAST, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "3", "4"))
 ALWAYS_TESTED = ("wipe", "stale-disk", "auto-kick", "reset", "helm", "reinstall", "other-operator", "disk-full")
@@ -51,7 +51,7 @@ def sample(cases: Sequence[Case]) -> list[Case]:
 @pytest.mark.parametrize(
     "plan_request",
     [
-        PlanRequest("guarded", "remove", LAST),
+        pytest.param(PlanRequest("guarded", "remove", LAST), marks=pytest.mark.unsampled),
         PlanRequest("guarded", "remove", FIRST),
         PlanRequest("guarded", "add", SPARE),
         PlanRequest("guarded", "replace", LAST, SPARE),

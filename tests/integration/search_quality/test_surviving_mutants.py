@@ -17,6 +17,8 @@ from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.rehearsal import single_run
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 RECORDS = mutant_records.read(ROOT / mutant_records.FILE)
 SURVIVORS = [(label, mutation) for label in mutant_records.GUARDED for mutation in RECORDS[label].survivors]
 PAGE = (ROOT / "tests/integration/search_quality/README.md").read_text(encoding="utf-8")
@@ -42,7 +44,6 @@ def has_failed_on_old_release(subject: Subject) -> bool:
     return single_run.run(subject.case(subject.select_clusters([versions])[0])).has_failed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("label", mutant_records.GUARDED)
 def test_old_release_exposes_mutants_that_do_not_restart_clients(label: str) -> None:
     (subject,) = built_in_subjects(label)

@@ -27,6 +27,8 @@ from tests.support.cli import OLD_NODE, SIM, TEXT, error_message, error_of, ovns
 from tests.support.messages import addresses_in, labeled, mentions, numbers_in
 from tests.support.step_lookup import titles_of
 
+pytestmark = pytest.mark.slow
+
 SPARE = "kube-ovn-control-plane4"
 
 

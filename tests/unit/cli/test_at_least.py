@@ -21,7 +21,7 @@ from harness.util.signals import StopFlag
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 
-pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 
 REMOVE = ("remove", "kube-ovn-control-plane3")
 GATE = ("gate", "guarded:remove", "--members", "3", "--jobs", "1", "--replays", "0", "--runs", "6")

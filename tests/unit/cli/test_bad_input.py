@@ -223,6 +223,7 @@ def test_internal_error_is_reported_in_one_line(monkeypatch: pytest.MonkeyPatch)
     assert mentions(error_message(result), "ZeroDivisionError: of all things", "ovnswap --debug")
 
 
+@pytest.mark.slow
 def test_debug_option_prints_traceback() -> None:
     script = (
         "import harness.executors, harness.cli.app\n"
@@ -237,6 +238,7 @@ def test_debug_option_prints_traceback() -> None:
     assert "ovnswap --debug" not in done.stderr
 
 
+@pytest.mark.slow
 def test_command_without_arguments_prints_help(tmp_path: Path) -> None:
     for arguments in ((), ("plan",), ("apply",)):
         child = start_process(*arguments, state=tmp_path)

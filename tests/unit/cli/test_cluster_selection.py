@@ -43,6 +43,7 @@ def test_output_for_example_cluster_starts_with_notice(arguments: tuple[str, ...
             assert verdict not in result.output, verdict
 
 
+@pytest.mark.slow
 def test_runbook_for_example_cluster_starts_with_notice_and_passes_lint(tmp_path: Path) -> None:
     path = tmp_path / "plan.md"
     assert ovnswap("plan", *REMOVE, "-f", str(path)).exit_code == 0
@@ -50,6 +51,7 @@ def test_runbook_for_example_cluster_starts_with_notice_and_passes_lint(tmp_path
     assert ovnswap("lint", str(path)).exit_code == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [("status",), ("plan", *REMOVE)])
 def test_json_output_marks_example_cluster(arguments: tuple[str, ...], tmp_path: Path) -> None:
     example = json.loads(ovnswap(*arguments, "-o", "json").stdout)
@@ -122,6 +124,7 @@ def test_explicit_cluster_takes_precedence_over_stdin() -> None:
         assert ovnswap("status", "--exit-code", *source, stdin=BROKEN).exit_code == 0
 
 
+@pytest.mark.slow
 def test_status_reads_stdin_redirected_from_file(tmp_path: Path) -> None:
     with (tmp_path / "file").open("w+", encoding="utf-8") as file:
         file.write(BROKEN)
@@ -157,6 +160,7 @@ STREAMS: dict[str, tuple[Callable[[], int], bool]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", STREAMS)
 def test_stdin_check_does_not_block_on_any_stream_type(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Cron, CI runners and service managers connect stdin to streams like these."""
@@ -169,6 +173,7 @@ def test_stdin_check_does_not_block_on_any_stream_type(name: str, monkeypatch: p
             assert stream.read(), "has_input must not consume the input"
 
 
+@pytest.mark.slow
 def test_stdin_check_waits_for_slow_pipe(monkeypatch: pytest.MonkeyPatch) -> None:
     reads, writes = os.pipe()
     notices: list[str] = []

@@ -29,6 +29,7 @@ def test_completion_prints_script_for_each_shell(shell: str, tmp_path: Path) -> 
         subprocess.run(["bash", "-n"], input=result.stdout, text=True, check=True)
 
 
+@pytest.mark.slow
 def test_completion_offers_verbs_and_files(tmp_path: Path) -> None:
     variables = {"_OVNSWAP_COMPLETE": "bash_complete", "COMP_WORDS": "ovnswap plan re", "COMP_CWORD": "2"}
     child = start_process(state=tmp_path, env=variables)
@@ -88,6 +89,7 @@ def test_short_plan_covers_every_step_in_phases() -> None:
     assert unsafe == [int(number) for number, safe in steps if safe == "NO"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "next_command"), [("p.json", "ovnswap apply {} --backend kube"), ("p.sh", "sh {}\n")])
 def test_plan_prints_summary_when_writing_to_file(name: str, next_command: str, tmp_path: Path) -> None:
     arguments = ("plan", "remove", OLD_NODE, *TEXT)
@@ -198,6 +200,7 @@ def test_file_option_does_not_overwrite_cluster_file(
     assert file.read_bytes() == content
 
 
+@pytest.mark.slow
 def test_file_option_overwrites_previous_output(tmp_path: Path) -> None:
     cluster = str(PAGE.parent / "clusters" / "version-1.txt")
     for form in ("table", "json", "sh", "md"):
@@ -266,6 +269,7 @@ def test_yaml_output_matches_json_output(arguments: tuple[str, ...]) -> None:
     assert yaml.safe_load(output) == json.loads(ovnswap(*arguments, "-o", "json").stdout)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "head"), [("plan.yaml", ""), ("plan.YAML", "---\n"), ("a.yml", "# ours\n\n--- \n")])
 def test_apply_runs_plan_saved_as_yaml(tmp_path: Path, name: str, head: str) -> None:
     path = tmp_path / name

@@ -37,6 +37,7 @@ WRONG_FILES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG_FILES)
 def test_wrong_file_type_causes_no_internal_error(name: str, tmp_path: Path) -> None:
     path = tmp_path / "file"
@@ -51,6 +52,7 @@ def test_wrong_file_type_causes_no_internal_error(name: str, tmp_path: Path) -> 
         assert ovnswap(*arguments).exit_code != INTERNAL_ERROR_EXIT_CODE
 
 
+@pytest.mark.slow
 def test_truncated_runbook_causes_no_internal_error(tmp_path: Path) -> None:
     page = tmp_path / "plan.md"
     ovnswap("plan", "remove", OLD_NODE, *SIM, "-f", str(page))

@@ -15,6 +15,8 @@ from harness.errors import BadInput
 from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 KUBERNETES = "Kubernetes {}.{}".format(*TODAY.kubernetes)
 CURRENT_RELEASES = f"{KUBERNETES}, Kube-OVN {TODAY.kube_ovn}, OVS {TODAY.ovs}"
 OLD_RELEASES = "Kubernetes 1.20, Kube-OVN v1.13.15, OVS 3.1"
@@ -56,7 +58,6 @@ def test_saved_plan_supplies_software_versions_for_lab(tmp_path: Path, command: 
 
 
 @pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
-@pytest.mark.slow
 def test_export_supplies_software_versions_for_lab(tmp_path: Path, name: str) -> None:
     path = save_plan(tmp_path / name, "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
     result = ovnswap("rehearse", path, "--calm")

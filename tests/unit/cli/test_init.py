@@ -18,6 +18,7 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.paths import ROOT
 
 
+@pytest.mark.slow
 def test_init_creates_passing_scenario_and_ci_files(tmp_path: Path) -> None:
     result = ovnswap("init", str(tmp_path))
     assert result.exit_code == 0

@@ -40,6 +40,7 @@ main()
 PAGE = "kubectl ko nb status\nkubectl ko nb kick d64b\nkubectl ko sb kick e9f7\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -122,6 +122,7 @@ def test_output_does_not_overwrite_input_through_link() -> None:
     assert_refused("lint link -f steps.sh", "steps.sh", RUNBOOK)
 
 
+@pytest.mark.slow
 def test_output_does_not_overwrite_file_on_stdin() -> None:
     text = (TRANSCRIPTS_DIR / "clusters" / "version-1.txt").read_bytes()
     Path("cluster.txt").write_bytes(text)
@@ -131,6 +132,7 @@ def test_output_does_not_overwrite_file_on_stdin() -> None:
     assert Path("cluster.txt").read_bytes() == text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command_line",
     [

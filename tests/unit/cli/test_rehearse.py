@@ -27,7 +27,7 @@ from tests.support.cli import WITH_DEFAULT_SIGNALS, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.usefixtures("faults_of_0_6")
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 
 OLD_NODE = "kube-ovn-control-plane3"
 FIRST = "kube-ovn-control-plane"

@@ -89,6 +89,7 @@ def copied(tmp_path_factory: pytest.TempPathFactory) -> dict[tuple[str, Database
 # -- plans ------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_saved_plan_is_rehearsed_in_copy_of_its_cluster_and_result_is_saved(plan: str, tmp_path: Path) -> None:
     report = tmp_path / "report"
     some = ("--faults", "crash,operator-dies", "--runs", "3", "--jobs", "1", "-o", "json", "--report", str(report))
@@ -146,6 +147,7 @@ def test_check_option_rejects_rehearsal_result_of_other_plan(plan: str, tmp_path
     assert mentions(error_of(result, BadInput).seen, "feed", json.loads(Path(plan).read_text())["digest"])
 
 
+@pytest.mark.slow
 def test_rehearse_runs_runbook_unchanged(tmp_path: Path) -> None:
     page = tmp_path / "page.sh"
     page.write_text("kubectl ko nb kick 172.18.0.5\nkubectl ko sb kick 172.18.0.5\n")
@@ -213,6 +215,7 @@ OTHER_RELEASES = ("--kubernetes", "1.27", "--kube-ovn", "master")
 """Releases for which ``ovnswap plan`` builds a different plan than for the example releases."""
 
 
+@pytest.mark.slow
 def test_exported_plan_for_other_cluster_is_mapped_to_given_node(tmp_path: Path) -> None:
     """The replay command that ``ovnswap gate`` prints for such a plan depends on this."""
     page = str(tmp_path / "plan.md")
@@ -232,6 +235,7 @@ def test_exported_plan_for_other_cluster_is_mapped_to_given_node(tmp_path: Path)
     assert error_message(larger).endswith("--members 3")
 
 
+@pytest.mark.slow
 def test_lint_maps_unknown_node_to_lab_node_with_same_role(tmp_path: Path) -> None:
     texts = [tmp_path / name for name in ("pods.txt", "nb.txt", "sb.txt")]
     for text in texts:
@@ -304,6 +308,7 @@ FIX_FOR_CLUSTER = {
 """The names of cluster files that show a failure, each with the plan arguments that fix it."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FIX_FOR_CLUSTER)
 def test_lab_starts_with_failure_that_cluster_file_shows(name: str, tmp_path: Path) -> None:
     file, saved = str(CLUSTERS / f"{name}.txt"), str(tmp_path / "plan.json")
@@ -391,6 +396,7 @@ def test_lab_needs_only_one_file_per_database(copied: dict[tuple[str, Database],
         assert not health.all_problems(lab.view())
 
 
+@pytest.mark.slow
 def test_same_database_files_give_same_digest(copied: dict[tuple[str, Database], Path]) -> None:
     spec = cluster_spec.spec_from_files([str(path) for path in copied.values()], ClusterOptions()).spec
     case = Case(PlanRequest("guarded", "remove", "172.18.0.3"), spec, seed=3)

@@ -47,6 +47,7 @@ def test_version_and_help_import_no_subcommand(option: str) -> None:
     assert not {f"harness.cli.commands.{name}" for name in app.COMMANDS} & modules
 
 
+@pytest.mark.slow
 def test_json_plan_from_files_imports_no_heavy_package() -> None:
     """Other formats import the simulator to estimate durations."""
     modules = imported_modules("plan", "remove", OLD_NODE, *TEXT, "-o", "json")
@@ -54,12 +55,14 @@ def test_json_plan_from_files_imports_no_heavy_package() -> None:
     assert not HEAVY & modules
 
 
+@pytest.mark.slow
 def test_status_from_files_imports_neither_simulator_nor_runner() -> None:
     modules = imported_modules("status", *TEXT)
     assert "harness.cli.inputs.snapshot" in modules
     assert not {*HEAVY, "harness.cli.inputs.new_cluster", "harness.runner"} & modules
 
 
+@pytest.mark.slow
 def test_explain_does_not_import_runbook_reader() -> None:
     modules = imported_modules("explain", "NO-KICK")
     assert "harness.cli.commands.explain" in modules

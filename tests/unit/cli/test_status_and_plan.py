@@ -176,6 +176,7 @@ def test_plan_needs_node_listing_for_node_without_pod(tmp_path: Path) -> None:
     assert "replace kube-ovn-control-plane2 (172.18.0.5) with worker (172.18.0.9)" in " ".join(result.stdout.split())
 
 
+@pytest.mark.slow
 def test_release_options_affect_plan_and_status() -> None:
     late = ovnswap("plan", "remove", OLD_NODE, *TEXT, "--kubernetes", "1.27", "--kube-ovn", "v1.12.0", "--commands")
     assert "pod-deletion-cost" in late.stdout
@@ -276,6 +277,7 @@ def test_status_defaults_to_example_cluster_with_notice() -> None:
     assert not labeled(ovnswap("status", *SIM).stdout, "example")
 
 
+@pytest.mark.slow
 def test_color_is_off_for_pipes_unless_forced(tmp_path: Path) -> None:
     def run(**env: str) -> str:
         child = start_process("status", *TEXT, state=tmp_path, env=env)
@@ -286,6 +288,7 @@ def test_color_is_off_for_pipes_unless_forced(tmp_path: Path) -> None:
     assert "\x1b[3" not in run(FORCE_COLOR="1", NO_COLOR="1"), "NO_COLOR disables colors, but not bold"
 
 
+@pytest.mark.slow
 def test_closed_stdout_exits_with_code_141_and_no_error(tmp_path: Path) -> None:
     child = start_process("plan", "remove", OLD_NODE, *TEXT, state=tmp_path)
     assert child.stdout is not None
@@ -298,6 +301,7 @@ def test_closed_stdout_exits_with_code_141_and_no_error(tmp_path: Path) -> None:
     assert "Exception" not in stderr
 
 
+@pytest.mark.slow
 def test_narrow_terminal_shows_same_lines_as_pipe(tmp_path: Path) -> None:
     arguments = ("plan", "remove", OLD_NODE, *TEXT, "--commands")
     child = start_process(*arguments, state=tmp_path, env={"FORCE_COLOR": "1", "COLUMNS": "60"})
@@ -332,6 +336,7 @@ def test_plan_names_step_at_which_simulation_gets_stuck() -> None:
     assert numbers_in(labeled(stuck, "time")[0])[0] == 11
 
 
+@pytest.mark.slow
 def test_plan_runs_in_separate_process(tmp_path: Path) -> None:
     child = start_process(
         "plan", "remove", OLD_NODE, "--procedure", "documented", *TEXT, state=tmp_path, stderr=subprocess.DEVNULL

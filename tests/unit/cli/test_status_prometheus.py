@@ -54,6 +54,7 @@ def by_database(result: Result, name: str) -> dict[object, float]:
     return values(result.stdout, f"ovnswap_raft_{name}", "database")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["version-1.txt", "kicked.txt", "majority-lost.txt", "nb-damaged.txt"])
 def test_metrics_of_cluster_file_agree_with_json(name: str) -> None:
     result = export(CLUSTER_FILES / name)

@@ -15,6 +15,8 @@ from harness.cli.options.values import ClusterOptions
 from harness.cli.suggestions import ClusterArguments, add_cluster_arguments
 from tests.support.cli import OLD_NODE, PAGE, ovnswap
 
+pytestmark = pytest.mark.slow
+
 LOST = PAGE.parent / "clusters" / "majority-lost.txt"
 GONE = "--gone kube-ovn-control-plane2 --gone kube-ovn-control-plane3"
 REAL = suggestions.real_cluster_arguments(ClusterOptions(kube_context="prod"))

@@ -173,6 +173,7 @@ def test_parse_accepts_won_election_without_start_line() -> None:
 # -- output that was altered by copying --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", STATUSES, ids=lambda path: path.stem)
 @pytest.mark.parametrize(
     "damage",
@@ -208,6 +209,7 @@ def test_parse_reads_every_status_of_documented_page(page: str) -> None:
 # -- lines that future OVS releases may add ----------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", STATUSES, ids=lambda path: path.stem)
 @pytest.mark.parametrize("line", ["Snapshot size: 12 kB", "Pre-vote: self", "Bytes sent to all: 0"])
 def test_parse_skips_unknown_field_between_known_fields(path: Path, line: str) -> None:
@@ -366,6 +368,7 @@ def test_parse_raises_server_error_if_error_follows_partial_status() -> None:
     assert caught.value.line_number == 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", STATUSES, ids=lambda path: path.stem)
 def test_truncated_status_is_parsed_or_error_shows_where_it_ends(path: Path) -> None:
     text = path.read_text(encoding="utf-8")

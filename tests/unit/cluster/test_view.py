@@ -120,6 +120,7 @@ def test_lookup_by_address_returns_all_servers_at_that_address() -> None:
     assert member.entry_at("172.18.0.9") == ()
 
 
+@pytest.mark.slow
 @given(members())
 def test_lookup_by_address_finds_every_server(member: MemberStatus) -> None:
     assert all(entry in member.entry_at(entry.address) for entry in member.servers)

@@ -217,6 +217,7 @@ def test_session_keeps_cluster_if_requested_or_preexisting(pytester, machine, cl
     assert cluster.events == ["create"]
 
 
+@pytest.mark.slow
 def test_session_fails_without_cluster_if_requested_chart_is_unavailable(pytester, machine, cluster) -> None:
     machine.write("offline")
     result = pytester.runpytest_inprocess("--ovn-install=kube-ovn")
@@ -267,6 +268,7 @@ def test_session_uses_kind_bin(pytester: pytest.Pytester, machine: Machine, clus
     pytester.runpytest_inprocess(f"--kind-bin={kind}").assert_outcomes(passed=1, skipped=2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("problem", ["inotify", "download", "kind-bin", "create"])
 def test_session_stops_once_without_traceback_if_setup_fails(pytester, machine, cluster, monkeypatch, problem) -> None:
     arguments = ["--kind-bin=/no/such/kind"] if problem == "kind-bin" else []

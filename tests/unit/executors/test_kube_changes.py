@@ -96,6 +96,7 @@ METHOD_ARGUMENTS: dict[str, tuple[object, ...]] = {
 LAB_ONLY_METHODS = {"stop_machine", "convert_file", "use_converted"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", sorted({*MUTATING_METHODS, "control_northd", "reconnect_sb_clients"} - LAB_ONLY_METHODS)
 )
@@ -190,6 +191,7 @@ def test_scale_fails_if_another_client_changed_deployment_since_last_poll(
     assert item["spec"]["replicas"] == 3
 
 
+@pytest.mark.slow
 def test_patch_is_not_resent_if_lost_request_was_applied(server: ApiServer, executor: KubernetesExecutor) -> None:
     def apply_and_time_out() -> tuple[int, dict[str, object]]:
         del server.answers["PATCH", DEPLOYMENT]

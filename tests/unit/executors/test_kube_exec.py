@@ -178,6 +178,7 @@ def test_exec_is_not_sent_after_its_deadline(server: ApiServer, api: ApiServerCl
     assert server.requests == []
 
 
+@pytest.mark.slow
 def test_api_requests_work_while_exec_is_running(server: ApiServer, api: ApiServerClient) -> None:
     """This would fail with the Kubernetes client's stream(), which redirects all requests of its ApiClient."""
 

@@ -136,6 +136,7 @@ def test_busy_server_is_not_reported_as_quorum_loss(lab, real, session, recorder
     assert get_margin(session).seconds_unobserved > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("down", "frozen"), [(C, B), (C, A), (A, B)])
 @pytest.mark.parametrize("phase", [0.0, 1.5])
 def test_quorum_loss_from_frozen_node_is_measured(lab, real, session, down, frozen, phase):

@@ -39,6 +39,7 @@ def test_model_status_fields_match_view_fields_in_order() -> None:
     assert status.ServerLine._fields == ServerEntry._fields
 
 
+@pytest.mark.slow
 @pytest.mark.search("view-cache", sample=6, new=6)
 def test_cached_view_is_current_after_random_faults(search: SearchCase) -> None:
     """Every difference fails the test, because a stale view can falsify any verdict of the simulator."""

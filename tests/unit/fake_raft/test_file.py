@@ -117,6 +117,7 @@ JOIN_HEADERS = st.builds(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(MEMBER_HEADERS, st.lists(RECORDS, max_size=8))
 def test_write_and_read_round_trip(header: Header, records: list[Record]) -> None:
@@ -130,6 +131,7 @@ def test_join_file_round_trips(header: Header) -> None:
     assert has_same_contents(read(write(Disk(header))), Disk(header))
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(MEMBER_HEADERS, st.lists(RECORDS, min_size=1, max_size=5), st.data())
 def test_read_keeps_complete_records_of_truncated_file(
@@ -146,6 +148,7 @@ def test_read_keeps_complete_records_of_truncated_file(
     assert count == len(records) or end < len(write(Disk(header, records[: count + 1]), SCHEMA))
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(MEMBER_HEADERS, st.lists(RECORDS, max_size=4), st.data())
 def test_read_never_returns_wrong_data_after_byte_corruption(

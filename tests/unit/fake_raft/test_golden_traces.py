@@ -35,6 +35,7 @@ def test_server_wakes_up_by_its_next_deadline(seed: int) -> None:
     WakeUpCheckingRun(seed, watched=False).play()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_run_matches_golden_trace(seed: int) -> None:
     notes, messages = json.loads(GOLDEN.read_text())[str(seed)]
@@ -42,6 +43,7 @@ def test_run_matches_golden_trace(seed: int) -> None:
     assert (watched.notes.hash(), watched.messages.hash()) == (notes, messages)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_run_without_message_hook_matches_golden_trace(seed: int) -> None:
     """The random choices, their times and all sampled states must be the same as with the hook."""

@@ -112,6 +112,7 @@ def find_counterexample(members: int, spares: int, changes: int) -> Violation:
     return violation
 
 
+@pytest.mark.slow
 @each_release
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(("members", "spares", "changes"), [(4, 0, 2), (3, 1, 3)], ids=["4", "3+1"])

@@ -88,6 +88,7 @@ class CheckedCluster:
             process.unpause()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", PROFILES, ids=lambda p: p.name)
 @settings(max_examples=15)
 @given(seed=st.integers(0, 10**9), size=st.sampled_from((3, 4, 5)))

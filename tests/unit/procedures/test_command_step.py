@@ -118,6 +118,7 @@ def test_scenario_fails_if_resumed_plan_lacks_pending_commands(cluster):
         scenario.swap_with_faults(cluster, lambda view: team_procedures.remove_and_forget(view, C), FaultPlan(()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("members", "seconds"), [(3, 200), (5, 0)])
 def test_command_counts_as_exposure_with_its_timeout(members, seconds):
     function = PythonProcedure.from_argument(f"{MODULE}:remove_with_slow_command")
@@ -167,6 +168,7 @@ def run_in_shell(line, lab_uid=""):
     return subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.slow
 @settings(max_examples=15, deadline=None)
 @example(["a  # b", "$label", "<ID>", "$(id) `id`", "", "it's", "\\", "中文", "*"], False)
 @given(st.lists(st.text("a '\"\\$#<A>;&`", max_size=8), max_size=4), st.booleans())

@@ -78,6 +78,7 @@ def is_between_pods(view: ClusterView) -> bool:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", PLANNERS)
 def test_member_with_restarting_pod_is_not_kicked_as_dead(verb: str) -> None:
     dead_verdicts, polls = 0, 0

@@ -26,6 +26,8 @@ from tests.support.golden import check
 from tests.support.paths import TRANSCRIPTS_DIR
 from tests.support.unchecked_steps import build_unchecked_step
 
+pytestmark = pytest.mark.slow
+
 # -- steps: ``STEP(FIELDS).METHOD | CLUSTER => CLUSTER => ...`` --------------------------------------------------------
 
 
@@ -270,6 +272,7 @@ def evaluate_case(case):
     return "".join(f"    {line}\n" for line in abbreviate_addresses("\n".join(result)).replace("\0", "").splitlines())
 
 
+@pytest.mark.unsampled
 @pytest.mark.parametrize("table", sorted(path.name for path in (TRANSCRIPTS_DIR / "decisions").glob("*.txt")))
 def test_decisions_match_golden_table(table):
     intent, *lines = (TRANSCRIPTS_DIR / "decisions" / table).read_text(encoding="utf-8").splitlines()

@@ -51,6 +51,7 @@ def measure(name: str, old: str, fault: str = "") -> tuple[float, ...]:
     return summary.at_zero, summary.without, *summary.stalls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [1, 2, 3, *(pytest.param(size, marks=pytest.mark.slow) for size in (4, 5, 6, 7))])
 def test_example_has_guarded_steps_for_each_release_and_old_node(members):
     for versions in (*VERSION_PROFILES, V1_13_15) if members <= 5 else (V1_16_2,):

@@ -17,6 +17,8 @@ from harness.report.plan_text import plan_lines
 from tests.support.cli import OLD_NODE, TEXT, ovnswap
 from tests.support.views import healthy
 
+pytestmark = pytest.mark.slow
+
 IC, DPDK = EXTRA_WORKLOADS
 
 

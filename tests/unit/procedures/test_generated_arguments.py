@@ -71,6 +71,7 @@ def build_plan(*plan_steps):
     return Plan("ours:remove", "remove", Target(C, "172.18.0.5"), None, plan_steps)
 
 
+@pytest.mark.slow
 @every_step_class
 @settings(max_examples=5)
 @given(data=st.data())

@@ -143,6 +143,7 @@ def test_only_plans_that_kick_first_are_refused_if_release_deletes_database_afte
     assert refusals(guarded.replace(healthy(3, 1).kube_ovn(bad).view(), C, D)) == set()
 
 
+@pytest.mark.slow
 def test_second_change_is_refused_while_first_is_incomplete() -> None:
     addresses = tuple(f"172.18.0.{i}" for i in (3, 4, 5, 6))
     cluster = healthy(5, 1).rollout_halfway(addresses, (A, B))
@@ -349,6 +350,7 @@ def test_plan_never_forecasts_quorum_loss(name: str) -> None:
     assert all(row.after[str(db)] == rows[-1].after["nb"] for row in rows[-1:] for db in DATABASES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("minor", [20, 22])
 @pytest.mark.parametrize("name", SAFE_CASES)
 def test_run_keeps_quorum_and_ends_with_forecast_tolerance(name: str, minor: int) -> None:

@@ -32,6 +32,8 @@ from harness.runner import Progress, Runner
 from harness.runner.session import MonitoredExecutor
 from tests.support.step_lookup import hit
 
+pytestmark = pytest.mark.slow
+
 HISTORIES = (
     *(("guarded",), ("documented",), ("guarded", "stray"), ("documented", "stray"), ("stray",), ("stray", "stray")),
     *(("guarded", "down"), ("documented", "down"), ("down", "stray")),

@@ -181,6 +181,7 @@ def test_removal_needs_no_election_if_ovs_always_chooses_same_successor(old_node
         assert outcome.stall(Database.NB) < 3, "nb waited for an election timeout"
 
 
+@pytest.mark.slow
 def test_runner_moves_nb_leader_for_northd_while_replaced_pod_is_still_terminating() -> None:
     variant = ClusterVariant(4, NEW, True, V1_16_2)
     (subject,) = built_in_subjects("guarded:add")

@@ -51,6 +51,7 @@ def test_model_predicts_quorum_loss_for_documented_removal() -> None:
     assert find_best_order(three).cost.without == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [3, 4])
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("dead", [False, True])

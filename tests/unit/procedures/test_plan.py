@@ -65,6 +65,7 @@ def any_step() -> st.SearchStrategy[Step]:
     return st.sampled_from(BUILTIN_STEPS).flatmap(of)
 
 
+@pytest.mark.slow
 @given(any_step())
 def test_step_round_trips_through_json(step: Step) -> None:
     loaded = from_dict(json.loads(json.dumps(step.as_dict())))

@@ -160,6 +160,7 @@ def refusals(plan: dict) -> set[str]:
 # -- plan and apply ----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "verb"),
     [
@@ -250,6 +251,7 @@ def test_apply_runs_python_procedure() -> None:
 # -- saved plans -------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [("apply", *SIM), ("rehearse", "--calm"), pytest.param(("gate", *FEW), marks=pytest.mark.slow)],
@@ -262,6 +264,7 @@ def test_saved_plan_runs_without_importing_its_procedure(command: tuple[str, ...
     assert not Path("imported").exists()
 
 
+@pytest.mark.slow
 def test_rehearsal_resumes_saved_plan_with_guarded_procedure() -> None:
     save_plan("procs.ours:remove")
     result = ovnswap("rehearse", "plan.json", "--at", "16:during:operator-dies", "-o", "json")
@@ -340,6 +343,7 @@ def test_rehearse_fails_incomplete_python_procedure_even_if_it_claims_to_be_docu
     assert (result.exit_code, json.loads(result.stdout)["ends"]) == (ExitCode.FAILED, "stuck")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", [("--calm",), ("--runs", "1", "--jobs", "1", "--report", "out")], ids=["calm", "all"]
 )

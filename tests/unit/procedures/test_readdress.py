@@ -30,6 +30,7 @@ def test_readdress_joins_node_at_its_new_address():
     assert "3 members (172.18.0.104, 172.18.0.3, 172.18.0.5)" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "arguments", [("readdress", B, *MOVED), ("replace", "172.18.0.4", "--with", D, *DELETED)], ids=("moved", "deleted")
 )

@@ -45,6 +45,7 @@ def test_interrupted_replacement_finishes_on_rerun(injection_point):
     assert "outcome: done" in result.stdout
 
 
+@pytest.mark.slow
 def test_long_interruption_between_kicks_loses_sb_quorum_but_no_data():
     """The old pod cannot restart after its nb server has left, and the two-member sb still needs its vote."""
     command = ("replace", *REPLACE, "--accept-stall", "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")

@@ -6,6 +6,8 @@ import shlex
 from contextlib import closing
 from dataclasses import replace
 
+import pytest
+
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
@@ -116,6 +118,7 @@ def test_advice_restores_quorum_by_bringing_old_node_back() -> None:
         assert len(health.members(lab.view(), DATABASES[0])) == 2
 
 
+@pytest.mark.slow
 def test_advice_rolls_back_two_partial_removals_so_each_can_be_redone() -> None:
     """Two operators worked without a lock, and each incomplete removal blocks the other's plan."""
     other = "kube-ovn-control-plane5"

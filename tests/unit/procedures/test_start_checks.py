@@ -153,6 +153,7 @@ def test_cluster_checks_that_could_not_run_are_not_ok() -> None:
     assert not check_drift(replace(healthy(3).view(), unknown=frozenset({Fact.NODE_IPS})))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("verb", "node", "spare", "spec"),
     [

@@ -52,10 +52,13 @@ for fault in INITIAL_FAULTS:
 """
 WHERE = "import harness.executors.sim.executor as sim, fake_kube.cluster as kube; print(sim.__file__, kube.__file__)"
 
-pytestmark = pytest.mark.skipif(
-    runpy.run_path(str(ROOT / "bench" / "compile.py"))["is_stale"](COMPILED),
-    reason="the compiled simulator is missing or out of date: make compiled",
-)
+pytestmark = [
+    pytest.mark.needs_compiled,
+    pytest.mark.skipif(
+        runpy.run_path(str(ROOT / "bench" / "compile.py"))["is_stale"](COMPILED),
+        reason="the compiled simulator is missing or out of date: make compiled",
+    ),
+]
 
 
 def run_script(script: str, *paths: Path, sources: Path = COMPILED) -> str:

@@ -7,6 +7,7 @@ import re
 import tomllib
 from collections.abc import Iterable
 
+import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
@@ -35,6 +36,7 @@ def imported(*folders: str) -> set[str]:
     return names
 
 
+@pytest.mark.slow
 def test_every_dependency_is_imported() -> None:
     extras = PROJECT["optional-dependencies"]
     imported_modules = imported("harness", "fake_raft", "fake_kube")

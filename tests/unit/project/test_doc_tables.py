@@ -147,6 +147,7 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "marker"), TABLES)
 def test_generated_table_matches_code(name: str, marker: str) -> None:
     page = ROOT / name

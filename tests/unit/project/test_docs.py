@@ -36,6 +36,7 @@ EXPLAIN_REFERENCE = re.compile(r"`ovnswap\s+explain\s+(?!(?:ID|NAME|FAULT)`)([\w
 """A reference with its ID, and its link if it has one. Placeholders do not match."""
 
 
+@pytest.mark.slow
 def test_documentation_diagram_matches_current_replace_procedure() -> None:
     assert picture.main(["--check"]) == 0
 

@@ -60,6 +60,7 @@ def test_documented_imports_resolve(page: Path) -> None:
                 assert hasattr(module, alias.name) or import_module(f"{node.module}.{alias.name}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", EXAMPLES, ids=["text", "lab", *map(str, range(len(EXAMPLES) - 2))])
 def test_api_example_runs(source: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(TRANSCRIPTS_DIR / "page")

@@ -6,6 +6,7 @@ import json
 import shutil
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 from click.testing import Result
@@ -18,6 +19,8 @@ from tests.support.known_failures import KnownFailure, find_unlisted, stored_cas
 from tests.support.messages import mentions
 from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import PLAN_ARGUMENTS, RELEASES, SAVED, THIRD
+
+pytestmark = pytest.mark.slow
 
 DOCUMENTED_EXIT_CODES = {
     "documented-add": ExitCode.REFUSED,
@@ -51,7 +54,17 @@ def run_on_plan(command: str, path: Path, *options: str) -> Result:
     return ovnswap(command, str(path), "--backend", "sim", *lab, *options, env={"XDG_STATE_HOME": str(path.parent)})
 
 
-@pytest.mark.parametrize(("commit", "name"), SAVED)
+def create_case(commit: str, name: str, *, is_unsampled: bool = False) -> Any:
+    """Return the test case for a saved plan, with its tier markers."""
+    markers = [pytest.mark.unsampled] if is_unsampled else []
+    if name == "restore":
+        markers.append(pytest.mark.needs_system)
+    return pytest.param(commit, name, marks=markers)
+
+
+@pytest.mark.parametrize(
+    ("commit", "name"), [create_case(commit, name, is_unsampled=commit == RELEASES[0]) for commit, name in SAVED]
+)
 def test_apply_runs_saved_steps_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
     path = saved(commit, name)
     plan = load(path.read_text(encoding="utf-8"))
@@ -80,12 +93,11 @@ def find_rehearsal_failures(path: Path, seed: int | None = None) -> list[str]:
 
 
 @pytest.mark.sampled("rehearsals of saved plans", 8)
-@pytest.mark.parametrize(("commit", "name"), GUARDED)
+@pytest.mark.parametrize(("commit", "name"), [create_case(commit, name) for commit, name in GUARDED])
 def test_rehearse_uses_saved_plan_unchanged(saved: Callable[[str, str], Path], commit: str, name: str) -> None:
     assert find_unlisted("released-plans", find_rehearsal_failures(saved(commit, name))) == []
 
 
-@pytest.mark.slow
 # About 6 % of the states have one of the known failures.
 @pytest.mark.search("released-plans", sample=1, new=len(GUARDED), max_failed=0.12)
 def test_rehearse_passes_saved_plan_with_random_schedule(saved: Callable[[str, str], Path], search) -> None:
@@ -94,14 +106,12 @@ def test_rehearse_passes_saved_plan_with_random_schedule(saved: Callable[[str, s
     search.expect(not failures, "\n".join(failures))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("failure", stored_cases("released-plans"))
 def test_rehearse_passes_stored_plan(saved: Callable[[str, str], Path], failure: KnownFailure) -> None:
     path = saved(failure.state["release"], failure.state["plan"])
     failure.raise_if_reproduced(find_rehearsal_failures(path, failure.state.get("seed")))
 
 
-@pytest.mark.slow
 def test_rerun_of_killed_recovery_updates_ovs_ovn(saved: Callable[[str, str], Path]) -> None:
     assert find_rehearsal_failures(saved("56302ce", "recover")) == []
 
@@ -135,7 +145,6 @@ def test_exported_runbook_of_earlier_release_passes_lint_and_rehearsal(
     assert ovnswap("rehearse", page, "--calm").exit_code == ExitCode.OK
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
 def test_export_without_cluster_check_is_still_recognized(saved: Callable[[str, str], Path], name: str) -> None:
     plan = saved("ea76eb52", "remove")

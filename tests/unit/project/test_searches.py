@@ -49,7 +49,6 @@ def suite(pytester, monkeypatch):
     monkeypatch.setattr("sys.dont_write_bytecode", True)  # A rewritten search can have the same size and time.
     pytester.makeini("[pytest]")
     write_search(pytester)
-    (pytester.path / "tests/tiers.toml").touch()
     run(pytester, "--ovn-seed", "1", "--store-states").assert_outcomes(passed=6)
     return pytester
 

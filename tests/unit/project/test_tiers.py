@@ -8,14 +8,15 @@ import hypothesis
 import pytest
 from hypothesis import settings
 
+from ci.tiers import mark_cases
+
 pytest_plugins = ["pytester"]
 
 SUITE = """
 import pytest
+from ci.tiers import mark_cases
 
 def test_fast(): pass
-
-def test_listed(): pass
 
 @pytest.mark.slow
 def test_slow(): pass
@@ -42,12 +43,12 @@ def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.
     monkeypatch.delenv("OVN_ALLOW_SKIPS", raising=False)
     pytester.makeini("[pytest]")
     pytester.makepyfile(**{"tests/test_suite": SUITE.format(cases=9)})
-    write_selection(pytester, 'slow = ["tests/test_suite.py::test_listed"]')
     return pytester
 
 
-def write_selection(suite: pytest.Pytester, text: str) -> None:
-    (suite.path / "tests" / "tiers.toml").write_text(text, encoding="utf-8")
+def edit_suite(suite: pytest.Pytester, old: str, new: str) -> None:
+    path = suite.path / "tests" / "test_suite.py"
+    path.write_text(path.read_text(encoding="utf-8").replace(old, new), encoding="utf-8")
 
 
 def select(suite: pytest.Pytester, *arguments: str) -> set[str]:
@@ -62,37 +63,30 @@ def test_fast_tier_has_only_unmarked_tests(suite: pytest.Pytester) -> None:
 
 
 def test_fast_and_rest_tiers_together_equal_all_tier_without_overlap(suite: pytest.Pytester) -> None:
-    write_selection(suite, 'core = ["tests/test_suite.py::test_many[4]", "tests/test_suite.py::test_s*w"]')
+    edit_suite(suite, "range(9)", "mark_cases(range(9), pytest.mark.core, '4')")
+    edit_suite(suite, "def test_slow", "@pytest.mark.core\ndef test_slow")
     fast, rest, everything = (select(suite, "--tier", tier) for tier in ("fast", "rest", "all"))
-    assert fast == {"test_fast", "test_listed", "test_slow", "test_many[4]"}
+    assert fast == {"test_fast", "test_slow", "test_many[4]"}
     assert (fast & rest, fast | rest) == (set(), everything)
     assert len([name for name in everything if name.startswith("test_many")]) == 3
 
 
 def test_tier_named_all_selects_every_test_function_except_nightly_ones(suite: pytest.Pytester) -> None:
     functions = {name.partition("[")[0] for name in select(suite, "--tier", "all")}
-    assert functions == {"test_fast", "test_listed", "test_slow", "test_program", "test_many", "test_single"}
-
-
-def test_integration_tests_run_in_fast_tier_only_if_they_are_core(suite: pytest.Pytester) -> None:
-    suite.makepyfile(**{"tests/integration/test_whole": SUITE.format(cases=1)})
-    write_selection(suite, 'core = ["tests/integration/test_whole.py::test_listed"]')
-    assert select(suite, "tests/integration", "--tier", "fast") == {"test_listed"}
-    assert "test_fast" in select(suite, "tests/integration", "--tier", "rest")
+    assert functions == {"test_fast", "test_slow", "test_program", "test_many", "test_single"}
 
 
 def test_unsampled_cases_all_run_in_rest_tier(suite: pytest.Pytester) -> None:
-    write_selection(suite, 'unsampled = ["tests/test_suite.py::test_many"]')
+    edit_suite(suite, "def test_many", "@pytest.mark.unsampled\ndef test_many")
     assert len(select(suite, "--tier", "rest", "-k", "many")) == 9
 
 
 def test_nightly_tier_selects_everything(suite: pytest.Pytester) -> None:
-    assert len(select(suite, "--tier", "nightly")) == 15
+    assert len(select(suite, "--tier", "nightly")) == 14
 
 
 def test_nightly_cases_do_not_count_toward_sample_size(suite: pytest.Pytester) -> None:
-    cases = [f"tests/test_suite.py::test_many[{n}]" for n in range(8)]
-    write_selection(suite, f"needs_other_ovs = {cases}")
+    edit_suite(suite, "range(9)", "mark_cases(range(9), pytest.mark.needs_other_ovs, '[0-7]')")
     assert "test_many[8]" in select(suite, "--tier", "all")
 
 
@@ -106,7 +100,6 @@ def test_sampled_cases_stay_same_when_tests_are_added(suite: pytest.Pytester) ->
 
 def test_sample_survives_renaming(suite: pytest.Pytester) -> None:
     before = select(suite, "--tier", "all")
-    write_selection(suite, "")
     (suite.path / "tests" / "test_suite.py").unlink()
     suite.makepyfile(**{"tests/test_renamed": SUITE.format(cases=9).replace("def test_", "def test_new_")})
     assert {name.replace("test_new_", "test_") for name in select(suite, "--tier", "all")} == before
@@ -122,17 +115,17 @@ def test_sample_variable_selects_other_cases(suite: pytest.Pytester, monkeypatch
     assert len(select(suite)) == len(default)
     assert select(suite) != default
     monkeypatch.setenv("OVN_SAMPLE", "all")
-    assert len(select(suite)) == 15
+    assert len(select(suite)) == 14
 
 
 def test_file_named_on_command_line_runs_completely_unless_tier_is_given(suite: pytest.Pytester) -> None:
-    assert len(select(suite, "tests/test_suite.py")) == 15
+    assert len(select(suite, "tests/test_suite.py")) == 14
     assert select(suite, "tests/test_suite.py", "--tier", "all") == select(suite, "--tier", "all")
 
 
 def test_simulated_scenarios_are_never_left_out(suite: pytest.Pytester) -> None:
     suite.makepyfile(**{"scenarios/test_generated_scenario": SUITE.format(cases=9)})
-    assert len(select(suite, "scenarios", "--tier", "fast")) == 15
+    assert len(select(suite, "scenarios", "--tier", "fast")) == 14
 
 
 @pytest.mark.parametrize(("rate", "expected"), [(24, 2), (3, 6)])
@@ -142,29 +135,9 @@ def test_real_servers_use_smaller_sample(suite: pytest.Pytester, rate: int, expe
     assert len(select(suite, "--tier", "rest", "-k", "many")) == expected
 
 
-@pytest.mark.parametrize(
-    "pattern", ["tests/test_suite.py::test_gone", "tests/test_suite.py::test_many[9]", "tests/test_gone.py"]
-)
-def test_stale_entry_in_tiers_file_fails_run(suite: pytest.Pytester, pattern: str) -> None:
-    write_selection(suite, f'slow = ["{pattern}"]')
-    recorder = suite.inline_run(*PLUGINS, "--tier", "fast")
-    assert recorder.ret != pytest.ExitCode.OK
-    (report,) = recorder.getfailedcollections()
-    assert pattern in str(report.longrepr)
-    assert select(suite, "tests/test_suite.py::test_fast") == {"test_fast"}
-
-
-@pytest.mark.slow
-def test_stale_entry_in_tiers_file_fails_run_with_xdist(suite: pytest.Pytester, request: pytest.FixtureRequest) -> None:
-    write_selection(suite, 'slow = ["tests/test_suite.py::test_gone"]')
-    result = suite.runpytest_subprocess("-o", f"pythonpath={request.config.rootpath}", *PLUGINS, "-n", "1")
-    assert result.ret != pytest.ExitCode.OK
-    assert "test_gone" in result.stdout.str()
-
-
-def test_unknown_marker_is_usage_error(suite: pytest.Pytester) -> None:
-    write_selection(suite, 'slwo = ["tests/test_suite.py"]')
-    assert suite.runpytest_inprocess(*PLUGINS).ret == pytest.ExitCode.USAGE_ERROR
+def test_mark_cases_rejects_pattern_that_matches_no_case() -> None:
+    with pytest.raises(ValueError, match="renamed"):
+        mark_cases(["first", "second"], pytest.mark.core, "f*", "renamed")
 
 
 @pytest.mark.parametrize("source", ["def test_it(): pytest.skip('no')", "pytest.importorskip('not_installed')"])

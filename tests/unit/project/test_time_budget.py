@@ -34,7 +34,6 @@ def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.
         monkeypatch.setitem(time_budget.FIXED_SECONDS, stage, 40)
         monkeypatch.setitem(time_budget.CHANGED_SECONDS, stage, 40)
     pytester.makeini("[pytest]\naddopts = --import-mode=importlib")
-    pytester.makefile(".toml", **{"tests/tiers": ""})
     for name in ("a", "b"):
         add_file(pytester, name, SUITE.format(name=name), **{f"test_{name}_many": 10, f"test_{name}_single": 10})
     return pytester
@@ -87,7 +86,8 @@ def test_every_slow_test_runs_if_all_cases_are_requested(suite: pytest.Pytester,
 def test_marked_test_runs_regardless_of_budget(suite: pytest.Pytester, marker: str) -> None:
     add_file(suite, "c", SUITE.format(name="c"), test_c_many=TOO_LONG, test_c_single=TOO_LONG)
     before = select(suite)
-    suite.makefile(".toml", **{"tests/tiers": f'{marker} = ["tests/test_c.py::test_c_single"]'})
+    marked = SUITE.format(name="c").replace("def test_c_single", f"@pytest.mark.{marker}\ndef test_c_single")
+    suite.makepyfile(**{"tests/test_c": marked})
     assert select(suite) - before == {"test_c_single"}
     assert len(select(suite)) == 5
 

@@ -39,6 +39,7 @@ def comparable_results(found: Rehearsal) -> tuple[Any, ...]:
     return found.verdict, found.stopped, tally.runs, tally.by_fault, tally.tried, tally.worst
 
 
+@pytest.mark.slow
 def test_thread_pool_gives_same_results_as_single_process() -> None:
     run_counts: list[int] = []
     single_process = rehearse(
@@ -92,6 +93,7 @@ class FailingExecutor(ThreadPoolExecutor):
         return lost
 
 
+@pytest.mark.slow
 def test_dead_worker_loses_only_its_own_task(monkeypatch: pytest.MonkeyPatch) -> None:
     with FailingExecutor() as executor:
         assert [value for _, value in worker_pool.campaign(abs, range(6), 1, executor=executor)] == [
@@ -125,6 +127,7 @@ def test_campaign_stops_submitting_tasks_once_halted(monkeypatch: pytest.MonkeyP
     assert 2 <= len(values) <= 2 + 8
 
 
+@pytest.mark.slow
 def test_lab_startup_timeout_counts_as_lost_run(monkeypatch: pytest.MonkeyPatch) -> None:
     real, count = single_run.run, iter(range(100))
 
@@ -154,6 +157,7 @@ def test_runs_completed_before_worker_is_killed_are_counted(monkeypatch: pytest.
     assert (result.tally.runs, result.stopped) == (1, "a worker process was killed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_interrupted", [False, True], ids=["time is up", "Ctrl-C"])
 def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.MonkeyPatch, is_interrupted: bool) -> None:
     """After the time limit, failures are still compared with control runs. After Ctrl-C, they count as failures."""

@@ -69,6 +69,7 @@ def test_pace_adds_time_between_steps() -> None:
     assert slow.story[-1][0] - fast.story[-1][0] > 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("release", "deletes_database"), [("v1.15.9", True), ("v1.16.1", True), ("v1.13.15", False)])
 def test_rehearsal_detects_release_that_deletes_database_after_kick(release: str, deletes_database: bool) -> None:
     versions = replace(V1_13_OVS_3_1, kube_ovn=release)

@@ -68,6 +68,7 @@ class FakeControlRunner:
         return summary(str(case.hits[0]), FaultContext(case.spec.members, role), verdict, reasons, case)
 
 
+@pytest.mark.slow
 def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
     """This uses real control runs. A wiped member also rejoins with a new ID in an idle cluster."""
     run = single_run.run(step_lookup.hit(REPLACE, f"confirm addresses:after:wipe@{SECOND}"))
@@ -78,6 +79,7 @@ def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
     assert result.reasons[1:] == run.reasons, "the original reasons must be kept"
 
 
+@pytest.mark.slow
 def test_procedure_is_blamed_if_idle_cluster_survives_same_fault() -> None:
     """The documented procedure kicks a member while another is down. An idle cluster recovers from that reboot."""
     documented = Case(
@@ -165,6 +167,7 @@ def test_control_runs_are_cached_per_fault_and_size() -> None:
     assert len(runner.requested) == 2 * requested
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["auto-kick", "reset", "helm", "reinstall", "template", "foreign-resume"])
 def test_external_automation_is_blamed_only_after_members_have_changed(fault: str) -> None:
     controls = Controls(FakeControlRunner(""))
@@ -265,6 +268,7 @@ def test_verdict_line_counts_both_failed_and_attributed_runs() -> None:
     assert numbers_in(verdict_line(result))[-2:] == [1, 1], "one run failed, and one is attributed to the fault"
 
 
+@pytest.mark.slow
 def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() -> None:
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
     case = Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(f"22:before:stale-disk@{SECOND}"),))
@@ -279,6 +283,7 @@ def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() 
     assert str(runner.requested[-1].hits[0]) == f"{last}:after:stale-disk@{SECOND}"
 
 
+@pytest.mark.slow
 def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> None:
     """The first node is wiped before the recovery, or when two members are running, and bootstraps a new cluster."""
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
@@ -320,6 +325,7 @@ def test_recovery_finishes_despite_node_loss() -> None:
         assert (run.verdict, run.ends[-1]) == (Verdict.DONE, "done"), hit
 
 
+@pytest.mark.slow
 def test_control_run_includes_initial_fault_of_cluster() -> None:
     """One of three members has a new address. If another is wiped, no procedure can restore quorum."""
     spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_13_OVS_3_1)

@@ -20,6 +20,7 @@ def rehearse_as_json(*options: str) -> dict[str, Any]:
     return {name: value for name, value in report.items() if name != "seconds"}
 
 
+@pytest.mark.needs_libraries
 def test_dask_cluster_gives_same_results_as_single_process() -> None:
     distributed = pytest.importorskip("distributed", reason="no Dask here: pip install 'ovnswap[cluster]'")
     with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address=None) as cluster:

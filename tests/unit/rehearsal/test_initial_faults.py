@@ -33,6 +33,7 @@ def test_every_node_fault_is_available_as_initial_fault():
     assert {name for name, entry in FAULTS.items() if entry.hands is None} < set(INITIAL_FAULTS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", sorted({*INITIAL_FAULTS} - {"kicked", "new-address", "old-files"}))
 def test_temporary_initial_fault_is_still_active_when_lab_opens(fault):
     with closing(open_lab_with_fault(fault)) as lab:

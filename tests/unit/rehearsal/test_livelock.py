@@ -33,6 +33,7 @@ CASE = Case(
 TIMERS_RANDOMIZED = "no leader was elected, so timers and delays are now randomized"
 
 
+@pytest.mark.slow
 def test_endlessly_resigning_leaders_are_reported_as_stuck_even_with_randomized_timers(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

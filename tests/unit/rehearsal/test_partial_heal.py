@@ -59,12 +59,14 @@ def test_sets_of_nodes_that_may_stay_broken_account_for_unresponsive_member() ->
     assert partial_heal.tolerable_failure_sets(partial_view, [SECOND, OLD_NODE]) == [(), (SECOND,), (OLD_NODE,)]
 
 
+@pytest.mark.slow
 def test_default_schedule_heals_all_faults() -> None:
     summary = single_run.run(PARTITIONED, tell=True)
     assert (summary.verdict, summary.ends[0], summary.ends[-1]) == (Verdict.DONE, "stopped", "done")
     assert "all faults are healed" in [event for _, event in summary.story]
 
 
+@pytest.mark.slow
 def test_run_does_not_wait_for_node_that_stays_broken() -> None:
     tape = LEFT_BROKEN.tape()
     with closing(open_lab(LEFT_BROKEN, tape=tape)) as lab:

@@ -68,6 +68,7 @@ def test_rehearsal_does_not_pass_if_no_fault_had_effect() -> None:
     assert receipt.load(json.dumps(fields), "r.json").insufficiency_reason(receipt.FIRST_ROUND)
 
 
+@pytest.mark.slow
 def test_report_directory_is_overwritten_and_saved_result_matches_plan(tmp_path: Path) -> None:
     directory = tmp_path / "new" / "report"
     command = (*REMOVE, "--faults", "crash", "--jobs", "1", "--report", str(directory), "-v")
@@ -93,6 +94,7 @@ def test_unwritable_report_directory_is_rejected_before_any_run(tmp_path: Path) 
     assert mentions(error_of(result, BadInput).seen, tmp_path / "file" / "below")
 
 
+@pytest.mark.slow
 def test_failure_report_includes_replay_command_for_ovsdb() -> None:
     unsafe = ("--procedure", "documented", "--pace", "60", "--faults", "lost-answer")
     result = ovnswap(*REMOVE, *unsafe, "--runs", "2", "--jobs", "1", "-v", *RELEASE_OPTIONS.split(), "--ovs", "3.1")

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
@@ -42,6 +44,7 @@ def test_documented_recovery_has_nothing_to_do_on_healthy_cluster() -> None:
     assert mentions(error_of(ovnswap("plan", "recover", "--procedure", "documented"), NothingToDo).seen, "nb", "sb")
 
 
+@pytest.mark.slow
 def test_readme_table_matches_rehearsed_recoveries() -> None:
     lines = ["| Damage | Kube-OVN | Documented recovery | `ovnswap apply recover` |\n", "|---|---|---|---|\n"]
     for fault, release, description in ROWS:

@@ -25,6 +25,8 @@ from harness.rehearsal.single_run import Verdict
 from harness.util.tagged_text import has_tag
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.slow
+
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
 REMOVE = Case(PlanRequest("guarded", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), seed=1)
 DOCUMENTED = Case(
@@ -287,7 +289,6 @@ def test_addition_does_not_roll_crashed_member_instead_of_new_node() -> None:
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("done",))
 
 
-@pytest.mark.slow
 def test_transfers_after_dropped_kick_are_not_violation() -> None:
     """The repeated kick first moves both leaders, and the first transfer unsettles the membership of nb."""
     first, second, _, spare = ClusterSpec(spares=1).node_names()

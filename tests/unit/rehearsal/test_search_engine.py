@@ -51,6 +51,7 @@ def test_rerun_reports_only_runs_with_different_digest() -> None:
     assert determinism.rerun(digests, seconds=0.0)[0] >= 1, "at least one case is rerun, even without time"
 
 
+@pytest.mark.slow
 def test_determinism_check_reruns_all_failures_and_some_passes_in_shuffled_order() -> None:
     passed = single_run.run(REMOVE)
     assert determinism.should_repeat(replace(passed, verdict=Verdict.STUCK))
@@ -108,6 +109,7 @@ def test_minimize_keeps_only_required_items() -> None:
 # -- faults at elections -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
     """The leader is partitioned. A second node is partitioned before the new leader's first entry reaches it."""
     base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1))

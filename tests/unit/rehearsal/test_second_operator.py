@@ -28,6 +28,7 @@ CONCURRENT_REMOVALS = hit(
 """Each operator sets NODE_IPS without knowing about the other's change."""
 
 
+@pytest.mark.slow
 def test_both_removals_finish_after_second_operator_retries() -> None:
     summary = single_run.run(CONCURRENT_REMOVALS, tell=True)
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("stopped", "done")), summary.reasons

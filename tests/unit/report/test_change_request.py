@@ -21,6 +21,7 @@ def change_request(tmp_path: Path, *arguments: str) -> str:
     return "\n".join(line for line in page.splitlines() if not line.startswith("<!--"))
 
 
+@pytest.mark.slow
 def test_change_request_covers_impact_rollback_and_validity(tmp_path: Path) -> None:
     page = change_request(tmp_path, "replace", OLD_NODE, "--with", "kube-ovn-control-plane4")
     for phrase in (

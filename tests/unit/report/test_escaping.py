@@ -32,6 +32,8 @@ from tests.support.diagnosis_cases import POSITIVE_CASES
 from tests.support.unchecked_steps import build_unchecked_step
 from tests.support.views import healthy, names_of
 
+pytestmark = pytest.mark.slow
+
 PAYLOADS = {
     "expansion": "x$(touch hit)`touch hit`; touch hit",
     "quotes": """x'; touch hit; '"; touch hit; \"""",

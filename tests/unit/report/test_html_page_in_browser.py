@@ -11,6 +11,8 @@ from tests.support.browser import measure_page, take_screenshot
 from tests.support.html_page import page, recording
 from tests.support.rehearsal_page import build_page
 
+pytestmark = pytest.mark.needs_system
+
 LAPTOP, PHONE = 1366, 390
 
 

@@ -52,6 +52,7 @@ def test_replay_command_repeats_run_with_ovs_batch_size() -> None:
     assert replayed["digest"] == single_run.run(case).digest
 
 
+@pytest.mark.slow
 def test_partial_report_has_plan_steps_and_timeline(tmp_path: Path) -> None:
     report = tmp_path / "my --runs 7"
     result = ovnswap("rehearse", "remove", OLD_NODE, "--runs", "3", "--jobs", "1", "--report", str(report))

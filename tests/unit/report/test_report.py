@@ -208,6 +208,7 @@ def run_script(text: str, tools: Path, answers: int) -> tuple[int, str]:
     return program.exit_code, seen.decode()
 
 
+@pytest.mark.slow
 def test_documented_script_prompts_after_each_command_and_stops_at_eof(kubectl: Path) -> None:
     """The documented procedure has no checks of its own. ``advice/test_plan_script.py`` tests guarded scripts."""
     code, seen = run_script(script_of("documented remove"), kubectl, answers=3)
@@ -220,6 +221,7 @@ def test_documented_script_prompts_after_each_command_and_stops_at_eof(kubectl: 
     ]
 
 
+@pytest.mark.slow
 def test_documented_script_finishes_without_running_rm_locally(kubectl: Path) -> None:
     code, seen = run_script(script_of("documented remove"), kubectl, answers=100)
     assert code == 0, seen
@@ -275,6 +277,7 @@ def test_clear_files_command_runs_only_on_target_node() -> None:
 # -- runbooks ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @every_plan
 def test_runbook_has_checkbox_and_code_block_for_every_step(name: str) -> None:
     plan, view = plan_and_view(name)

@@ -75,6 +75,7 @@ CALLS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", [0, 1], ids=["nothing is listed", "kubectl fails"])
 @pytest.mark.parametrize("call", CALLS)
 def test_step_does_not_complete_without_pods(tmp_path: Path, call: str, code: int) -> None:

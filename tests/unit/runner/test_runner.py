@@ -268,6 +268,7 @@ def test_repeatable_step_is_inconclusive_after_max_attempts() -> None:
     assert events(journal).count("again") == MAX_ATTEMPTS - 1
 
 
+@pytest.mark.slow
 def test_step_is_not_retried_if_precondition_no_longer_holds() -> None:
     executor = static_executor()
     executor.at(5.0, lambda: executor.cluster.put_node(A, ready=False))

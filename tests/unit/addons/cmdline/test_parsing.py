@@ -79,6 +79,7 @@ def test_options_with_values_match_real_kubectl() -> None:
     } == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ['a="$a$a"', "a+=$a", "a=$a$a", "a=(${a[@]} ${a[@]})"])
 def test_exponentially_growing_variable_hits_size_limit(line: str, tmp_path: Path) -> None:
     """Twenty doublings produce 10 MB, and thirty more would produce 10 PB."""
@@ -94,6 +95,7 @@ def test_exponentially_growing_variable_hits_size_limit(line: str, tmp_path: Pat
         assert re.search(rf"{path.name}:\d+: .*\b4096 KiB", result.output), result.output
 
 
+@pytest.mark.slow
 def test_long_heredoc_does_not_hit_size_limit(tmp_path: Path) -> None:
     script = tmp_path / "long.sh"
     text = "\n".join("0123456789" * 10 for _ in range(5000))

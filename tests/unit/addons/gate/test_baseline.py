@@ -97,6 +97,7 @@ def test_faults_at_changed_steps_run_first() -> None:
     assert ({step for step, _ in combinations}, len(combinations)) == ({7, 20}, count)
 
 
+@pytest.mark.slow
 def test_baseline_that_applies_to_no_cluster_is_rejected() -> None:
     (five_members,) = built_in_subjects("guarded:remove", (5,))
     with pytest.raises(BadInput, match=r"plan\.json"):

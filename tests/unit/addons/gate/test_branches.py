@@ -57,6 +57,7 @@ def test_gate_fails_watchdog_and_ci_does_not_skip_it(tmp_path: Path) -> None:
     assert ovnswap("gate", "--list-affected", str(tmp_path), path).stdout.split() == [path]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "line"),
     [

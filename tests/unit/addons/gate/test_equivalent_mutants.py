@@ -60,6 +60,7 @@ def equivalence_reason(plan: Plan, mutation: str) -> str:
 # -- Repeated steps ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", VERBS)
 def test_every_completed_step_reports_that_its_goal_is_met(verb: str) -> None:
     done = [(step, view) for kind, step, view in baseline_progress(verb) if kind == "done"]

@@ -55,6 +55,8 @@ from tests.support.messages import mentions
 from tests.support.paths import RUNBOOKS_DIR
 from tests.support.runbook_samples import SCRIPT
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def caught() -> GateResult:
@@ -111,6 +113,7 @@ def test_gate_fails_and_shows_event_log_if_kube_ovn_bug_deletes_database(caught:
     assert failure.shortest_run.explanation.fix == remedies.UPDATE_LIST_BEFORE_KICK.text
 
 
+@pytest.mark.core
 def test_guarded_procedure_passes(passed: GateResult) -> None:
     assert passed.verdict == PASSED, passed.reasons
     assert {stage.name for stage in passed.stages if stage.total_runs} == {"calm", "schedules", "faults", "pairs"}
@@ -379,7 +382,6 @@ def test_replay_command_selects_same_procedure(tmp_path: Path) -> None:
     assert all(line.strip() in replayed.stdout for line in lines[position - 6 : position - 1])
 
 
-@pytest.mark.slow
 def test_replay_command_fails_if_script_stalls_writes() -> None:
     path = RUNBOOKS_DIR / "operators" / "helm-add.sh"
     options = ("--max-stall", "5", "--runs", "1", "--jobs", "1", "--replays", "0")
@@ -389,7 +391,6 @@ def test_replay_command_fails_if_script_stalls_writes() -> None:
     assert (replayed.exit_code, json.loads(replayed.stdout)["ends"]) == (1, failure["verdict"])
 
 
-@pytest.mark.slow
 def test_gate_names_ovs_bug_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.addons.gate.engine.explain_ovs_bug", lambda *_: "a known bug")
     result = gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
@@ -397,7 +398,6 @@ def test_gate_names_ovs_bug_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     assert gate_data([result])["subjects"][0]["stories"][0]["ovsBug"] == "a known bug"
 
 
-@pytest.mark.slow
 def test_kube_ovn_option_selects_its_ovs_release() -> None:
     options = ("--members", "3", "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
     result = ovnswap("gate", "guarded:remove", "--kube-ovn", "v1.16.2", *options)
@@ -412,7 +412,6 @@ def test_force_color_does_not_enable_cursor_movement() -> None:
     assert "\x1b[?25l" not in result.stderr
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("gate", [gate_plan, gate_runbook])
 def test_gate_reports_other_release_on_which_procedure_is_skipped(gate) -> None:
     (subject,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "repair-file.sh").read_bytes(), "repair-file.sh")

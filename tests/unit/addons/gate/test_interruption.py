@@ -16,6 +16,8 @@ import pytest
 from harness.rehearsal import worker_pool
 from tests.support.cli import start_process
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("options", [("--mutants",), ()], ids=["mutants", "gate"])
 def test_sigterm_to_process_group_prints_partial_result(tmp_path: Path, options: tuple[str, ...]) -> None:

@@ -33,6 +33,7 @@ def corpus_faults(name: str, entry: str, verb: str = "remove") -> list[str]:
     return [str(fault) for fault in case.hits]
 
 
+@pytest.mark.slow
 def test_known_failure_injects_fault_at_step_recorded_for_each_builtin_procedure() -> None:
     assert corpus_faults("guarded:remove", "disk-full") == ["9:during:disk-full@kube-ovn-control-plane"]
     assert corpus_faults("documented:remove", "disk-full") == ["10:before:disk-full@kube-ovn-control-plane"]
@@ -78,6 +79,7 @@ def test_translate_fault_keeps_fault_before_first_step() -> None:
     )
 
 
+@pytest.mark.slow
 def test_exported_runbook_is_tested_with_known_failures_of_its_procedure() -> None:
     (subject,) = subjects_from_file(exported(), "plan.md")
     result = list(
@@ -87,6 +89,7 @@ def test_exported_runbook_is_tested_with_known_failures_of_its_procedure() -> No
     assert {variant.members for variant, _ in result} == {3}, "the plan was exported for three members"
 
 
+@pytest.mark.slow
 def test_script_runs_only_in_applicable_scenarios() -> None:
     names = ("two-of-five-alive", "chart-puts-node-ips-back", "disk-full")
     known = tuple(corpus.read(DIRECTORY / f"{name}.json") for name in names)
@@ -98,6 +101,7 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
     )
 
 
+@pytest.mark.slow
 def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
     entry = corpus.read(DIRECTORY / "last-member-kicked.json")
     (subject,) = built_in_subjects("guarded:remove")
@@ -106,6 +110,7 @@ def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
     assert (stage.total_runs, stage.failed_runs, result.verdict) == (1, 0, PASSED)
 
 
+@pytest.mark.slow
 def test_stage_suggests_corpus_option_if_corpus_is_missing() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))

@@ -29,6 +29,7 @@ def points():
     return single_faults.find_injection_points(SUBJECT.case(VARIANT))
 
 
+@pytest.mark.slow
 def test_order_has_every_single_fault_exactly_once(faults, points):
     assert sorted(map(str, faults)) == sorted(map(str, single_faults.list_single_faults(points, select_gate_faults())))
 

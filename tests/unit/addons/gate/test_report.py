@@ -34,6 +34,7 @@ def failed() -> GateResult:
     return gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
 
 
+@pytest.mark.slow
 def test_runbook_recording_has_commands_verdict_and_quorum_loss(failed: GateResult) -> None:
     failure = failed.failures[0]
     assert failure.simulated_recording is not None
@@ -46,6 +47,7 @@ def test_runbook_recording_has_commands_verdict_and_quorum_loss(failed: GateResu
     assert any(mark.kind is MarkKind.BAD for mark in failure.simulated_recording.marks)
 
 
+@pytest.mark.slow
 def test_html_report_draws_steps_and_failure(failed: GateResult) -> None:
     html = Reader(render(gate_page([failed])))
     assert not html.named("span", "good")

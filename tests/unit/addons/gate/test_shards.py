@@ -15,6 +15,8 @@ from harness.rehearsal.receipt import FIRST_ROUND
 from tests.support.cli import error_of, ovnswap
 from tests.support.gate import succeed
 
+pytestmark = pytest.mark.slow
+
 (SUBJECT,) = built_in_subjects("guarded:add", (2,))
 FAULTS = ("crash", "lost-answer", "template")
 ONE_CLUSTER = ("--members", "3", "--kubernetes", "1.36", "--kube-ovn", "v1.16.2", "--replays", "0", "-o", "json")
@@ -58,7 +60,6 @@ def blind_restart(tmp_path):
     return str(tmp_path / bug.write(tmp_path)), "--faults", "restart", "--time-budget", "all"
 
 
-@pytest.mark.slow
 def test_shards_find_same_failures_as_one_process(blind_restart):
     expected, _ = count_failures(*blind_restart, "--jobs", "1")
     shards = [count_failures(*blind_restart, "--jobs", "1", "--shard", f"{number}/2") for number in (1, 2)]
@@ -80,7 +81,6 @@ def test_dask_finds_same_failures_as_one_process(blind_restart):
             assert [stage["tried"] for stage in remote["stages"]] == [stage["tried"] for stage in local["stages"]]
 
 
-@pytest.mark.slow
 def test_gate_is_inconclusive_if_no_selected_fault_applies_to_script(blind_restart):
     result = ovnswap("gate", blind_restart[0], "--faults", "operator-dies", "--jobs", "1", *ONE_CLUSTER[:-2])
     assert (result.exit_code, "--faults" in result.stdout) == (7, True)

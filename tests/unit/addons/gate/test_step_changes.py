@@ -90,6 +90,7 @@ def test_added_change_is_error_even_if_guarded_step_is_restored(restored: type[S
     assert list_errors(compare_steps(candidate, build_subject(drop(restored)), VARIANT)) == ["LABEL-OTHER"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [3, 4])
 @pytest.mark.parametrize("verb", ["remove", "add", "replace"])
 def test_guarded_improves_on_documented(verb: str, members: int) -> None:
@@ -137,6 +138,7 @@ def change_arguments(kind: type[Step], **arguments: Any) -> Edit:
     return edit
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("edit", "arguments", "errors"),
     [

@@ -49,6 +49,7 @@ def expect_proof(rules: Rules, bounds: Bounds, properties: tuple[Property, ...] 
 # -- OVSDB's rules ----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("properties", "broken", "length"),
     [
@@ -140,6 +141,7 @@ def test_strict_quorum_check_alone_does_not_prevent_violation() -> None:
 # -- Quorum of running servers ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_removing_live_member_while_another_is_down_loses_quorum() -> None:
     """Two of three servers still run, yet quorum is lost (see fake_raft/README.md). etcd prevents this."""
     bounds = Bounds(members=3, spares=1, terms=2, changes=2, entries=4, crashes=1)
@@ -327,6 +329,7 @@ def test_canonical_state_is_independent_of_server_names() -> None:
 # -- certificates -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_certificate_digest_is_independent_of_hash_seed() -> None:
     code = (
         "from harness.addons.model_checker.checker import *; from harness.addons.model_checker.model import Bounds;"

@@ -37,6 +37,7 @@ def check_listings(listings: dict[str, str]) -> None:
             assert cluster.view.file_bytes(database) == expected, command
 
 
+@pytest.mark.slow
 def test_recorded_listings_give_same_names_and_sizes() -> None:
     check_listings(json.loads(RECORDING.read_text("utf-8")))
 

@@ -153,6 +153,7 @@ def test_all_namespaces_listing_determines_namespace() -> None:
     assert read_cluster([Text("a", both), Text("b", NB + SB)], namespace="other").view.namespace == "other"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", PARTS)
 def test_output_wrapped_at_any_width_is_parsed_correctly_or_rejected(kind: str) -> None:
     """A truncated name or label must never reach the view."""

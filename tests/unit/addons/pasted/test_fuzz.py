@@ -78,6 +78,7 @@ def has_only_valid_names(view: ClusterView) -> bool:
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(st.randoms(use_true_random=False), st.permutations(range(len(SAMPLES))), st.integers(2, 5))
 def test_corrupted_input_gives_valid_view_or_bad_input(rng: random.Random, order: list[int], count: int) -> None:

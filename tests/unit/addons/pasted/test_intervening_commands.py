@@ -90,6 +90,7 @@ def remove_line_numbers(output: str) -> str:
     return re.sub(r"line \d+", "", output)
 
 
+@pytest.mark.slow
 @pytest.mark.search("lines-between-outputs", sample=5, new=5)
 def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_fault(search: SearchCase) -> None:
     """A change or fault must lower the rank or be mentioned by line number. Noise must not change the output."""
@@ -114,6 +115,7 @@ def test_line_between_status_outputs_affects_result_only_if_it_shows_change_or_f
             assert rank < baseline_rank or is_mentioned or baseline_rank == 1, description
 
 
+@pytest.mark.slow
 @pytest.mark.search("lines-inside-outputs", sample=3, new=3)
 def test_inserted_line_never_improves_verdict(search: SearchCase) -> None:
     """The line may be inserted anywhere, even inside a status or a table."""
@@ -132,6 +134,7 @@ def test_noise_after_status_output_does_not_change_result() -> None:
     assert [line for line in noise if remove_line_numbers(rank_status(f"{session}{line}\n")[1]) != expected] == []
 
 
+@pytest.mark.slow
 def test_change_after_status_output_blocks_plans() -> None:
     """Plans stay blocked until the input contains status output from after the change."""
     for line in CHANGES:
@@ -142,11 +145,13 @@ def test_change_after_status_output_blocks_plans() -> None:
     assert "changed-since" in {check.id for check in plan.refusals}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prompt", PROMPTS)
 def test_change_is_detected_after_any_prompt(prompt: str) -> None:
     assert [line for line in CHANGE_COMMANDS if not any(remark.outdated for remark in remarks(prompt + line))] == []
 
 
+@pytest.mark.slow
 def test_fault_after_status_output_prevents_unconditional_verdict() -> None:
     assert [line for line in FAULTS if rank_status("".join([*STATUS_OUTPUTS, line.replace("\\n", "\n")]))[0] == 3] == []
 

@@ -123,6 +123,7 @@ def single_edits(text: str) -> Iterator[str]:
                 yield "\n".join([*lines[:index], replacement, *lines[index + 1 :]])
 
 
+@pytest.mark.slow
 def test_no_edit_of_mutating_command_is_ignored() -> None:
     original = read(export("md"))[0].steps
     for text in single_edits(export("md")):

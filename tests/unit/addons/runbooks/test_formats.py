@@ -92,6 +92,7 @@ def read(text: str) -> list[str]:
     return kicked + ["?" for entry in entries if isinstance(entry, UnrecognizedLine)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [FENCED, ""], ids=["fenced", "plain"])
 @pytest.mark.parametrize("form", PARSED_FORMS)
 def test_command_is_parsed_in_any_markup(form: str, before: str) -> None:
@@ -107,6 +108,7 @@ def test_ansible_task_is_not_treated_as_output_of_previous_task() -> None:
     assert read("- command: kubectl ko sb status\n- shell: reboot") == [""]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [FENCED, ""], ids=["fenced", "plain"])
 @pytest.mark.parametrize("form", IGNORED_FORMS)
 def test_output_and_prose_are_ignored(form: str, before: str) -> None:

@@ -49,6 +49,7 @@ def test_interpreter_cannot_start_processes_or_access_host_data(tmp_path, monkey
     assert ((tmp_path / "kept").read_text(), (script_dir / "lib.sh").read_text()[:3]) == ("word-of-this-test", "say")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "loop", ["while :; do sleep 600; done", f"until {KUBECTL} get node x; do :; done", "while :; do :; done"]
 )
@@ -79,6 +80,7 @@ def test_lint_runs_each_case_branch_with_node_argument(tmp_path):
     assert {("NO-KICK", 2), ("ADD-HEALTH", 3)} <= {*lint_findings(tmp_path, text)}
 
 
+@pytest.mark.slow
 def test_exponentially_growing_variable_does_not_exhaust_memory(tmp_path):
     lint_findings(tmp_path, UNLABEL)  # Import the modules before measuring memory.
     document = "\n".join(["```", UNLABEL, "A=xxxxxxxx", *["A=$A$A$A$A"] * 40, "```"])

@@ -139,6 +139,7 @@ REMOVAL_MISTAKES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rule", "text", "line"), REMOVAL_MISTAKES)
 def test_lint_reports_mistake_in_removal(rule: str, text: str, line: int) -> None:
     lines = [finding.line for finding in lint_text(text, healthy(5, 1).view(), C) if finding.rule == rule]
@@ -199,6 +200,7 @@ def test_lint_reports_every_workload_with_outdated_ovn_db_ips() -> None:
     assert [mentions(seen, "OVN_DB_IPS", "deployment/ovn-ic-controller") for seen in forgotten] == [True]
 
 
+@pytest.mark.slow
 def test_exported_addition_that_restarts_controller_passes_strict_lint(tmp_path: Path) -> None:
     path, release = tmp_path / "add.md", ("--kube-ovn", "v1.16.4")
     assert ovnswap("plan", "add", D, "--backend", "sim", *release, "-f", str(path)).exit_code == 0
@@ -215,6 +217,7 @@ def test_lint_reports_known_hazards_of_documented_procedure(page: str) -> None:
     assert rules == ["NO-BACKUP", "KICK-HEALTH", "SCALE-EARLY", "STALL", "CLIENTS-AT-ONCE"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [name for name in plans() if name != "page"])
 def test_exported_guarded_plans_have_no_findings(name: str) -> None:
     view, plan = plans()[name]
@@ -262,6 +265,7 @@ FOR_EACH_POD = "for P in $(kubectl get pod -l app=ovn-central -o name); do"
 QUERY_STATUS = "kubectl exec $P -- ovs-appctl -t /run/ovn/ovn{}_db.ctl cluster/status OVN_{}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("check", "is_sufficient"),
     [
@@ -406,6 +410,7 @@ def test_instruction_to_check_all_members_counts_as_health_check(before: str, is
     ) is is_sufficient
 
 
+@pytest.mark.slow
 def test_health_check_counts_only_if_its_failure_stops_run() -> None:
     check = '[ "$(kubectl ko {} status | grep -cE "last msg .{{1,4}} ms")" = 2 ]'
     checks = [check.format("nb"), check.format("sb")]
@@ -455,6 +460,7 @@ def test_lint_command_prints_rule_line_and_fix_and_exits_with_1(tmp_path: Path) 
     assert "    fix: " in result.stdout
 
 
+@pytest.mark.slow
 def test_warnings_fail_only_when_strict(tmp_path: Path) -> None:
     path = write_runbook(tmp_path, ADD_RUNBOOK.replace("kubectl label", "sleep 5\nkubectl label"))
     assert ovnswap("lint", path, "--node", D).exit_code == 0

@@ -33,6 +33,7 @@ def find_noted_lines(path: Path) -> list[int]:
     return [finding["line"] for finding in findings]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("commands", "noted"),
     [

@@ -86,6 +86,7 @@ MISTAKES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rule", "verb", "mutation"), MISTAKES)
 def test_lint_reports_mutation_of_exported_plan(rule: str, verb: str, mutation: str) -> None:
     assert rule in count_findings(verb, mutation)

@@ -61,6 +61,7 @@ def test_every_sample_runbook_has_expected_errors() -> None:
     assert {path.name for path in RUNBOOKS.iterdir()} == set(EXPECTED_ERRORS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPECTED_ERRORS)
 def test_lint_reports_exactly_expected_errors(name: str) -> None:
     data = (RUNBOOKS / name).read_bytes()
@@ -92,6 +93,7 @@ def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
         assert result.verdict == INCONCLUSIVE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "verdict", "why"),
     [
@@ -110,6 +112,7 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
     assert not result.errors
 
 
+@pytest.mark.slow
 def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     """The script removes a file without waiting for its kick to commit, which a fault at its fourth change reveals."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
@@ -120,6 +123,7 @@ def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     assert any(reason.startswith("P4") for reason in failure.shortest_run.reasons)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kubernetes", "has_other_leader", "bootstraps"),
     [((1, 27), False, True), ((1, 27), True, False), ((1, 22), False, False)],
@@ -142,6 +146,7 @@ class NoControls:
         return ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("node", "other_reasons", "is_exempt"),
     [("edge-b", (), True), ("192.168.70.3", (), False), ("edge-b", ("P5: a file is left",), False)],
@@ -165,6 +170,7 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
     assert only_for_repair == is_exempt
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["13:before:auto-kick", "12:before:node-loss@10.44.8.13"])
 def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) -> None:
     name = "in-fourth-reachable.md"

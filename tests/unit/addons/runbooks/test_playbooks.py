@@ -69,6 +69,7 @@ def test_playbook_is_converted_to_steps() -> None:
     assert not {"FILES-WRONG-NODE", "KICK-UNCONFIRMED", "REPLICAS", "NO-SCALE"} & set(rules)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -91,6 +92,7 @@ def test_lint_reports_file_removal_on_wrong_host(old: str, new: str) -> None:
     assert cleared - {"net7"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", ["old_members", "masters[0]", "masters:!net7"])
 def test_unknown_host_group_is_not_assumed_to_be_old_node(hosts: str) -> None:
     parsed, _ = lint_playbook(REMOVE_PLAYBOOK.replace("hosts: net7", f"hosts: {hosts}"))
@@ -135,6 +137,7 @@ TASKS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "expected"), TASKS, ids=[text[:40] for text, _ in TASKS])
 @pytest.mark.parametrize(
     "template", ["{}\n", "# Ansible does it\n\n```yaml\n{}\n```\n\nThat was it.\n"], ids=["file", "page"]

@@ -36,6 +36,7 @@ def steps_of(parsed: reader.Runbook) -> list[steps.Step]:
 # -- Documents --------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 @pytest.mark.parametrize("members", [3, 5])
 @pytest.mark.parametrize("node", [A, B, C])
@@ -94,6 +95,7 @@ EXPECTED_STEPS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPECTED_STEPS)
 def test_handwritten_runbook_is_converted_to_expected_steps(name: str) -> None:
     view = healthy(3, 1).view()
@@ -263,6 +265,7 @@ NOT_UNDERSTOOD = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("line", "text"), NOT_UNDERSTOOD, ids=lambda value: value)
 def test_unrecognized_command_is_reported_with_line_number(line: str, text: str | None) -> None:
     parsed = read_single(f"#!/bin/sh\nkubectl label node $NODE kube-ovn/role-\n{line}\n", healthy(3).view())
@@ -432,6 +435,7 @@ SHELL_CASES = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("script", "expected"), SHELL_CASES, ids=[script[:40] for script, _ in SHELL_CASES])
 def test_shell_construct_is_converted_to_expected_steps(script: str, expected: list[str]) -> None:
     parsed = read_single(f"#!/bin/sh\nkubectl label node $NODE kube-ovn/role-\n{script}\n", healthy(3).view())
@@ -487,6 +491,7 @@ def test_invalid_input_raises_single_line_error(data: bytes, pattern: str) -> No
 # -- Exported plans ---------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", plans())
 def test_exported_plan_round_trips(name: str) -> None:
     view, plan = plans()[name]
@@ -512,6 +517,7 @@ def test_deleting_section_from_export_removes_its_step() -> None:
     assert steps_of(parsed) == [step for number, step in enumerate(plan.steps, 1) if number != 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "outcome"),
     [
@@ -545,6 +551,7 @@ def test_truncated_export_is_not_read_as_complete_plan() -> None:
 # -- The command table and inferred clusters --------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", COMMAND_FORMS, ids=lambda form: form.example)
 def test_every_command_table_example_is_recognized(form: CommandForm) -> None:
     (call,) = trace_parts([SourceCommand(1, form.example)], shell=True)

@@ -15,6 +15,8 @@ from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions
 
+pytestmark = pytest.mark.slow
+
 K, DIRECTORY = "kubectl -n kube-system", "/etc/origin/ovn"
 FIRST, SECOND, THIRD = ClusterSpec(versions=V1_13_OVS_3_1).node_names()
 STOP = [f"{K} scale deploy/ovn-central --replicas=0", f"{K} wait pod -l app=ovn-central --for=delete --timeout=90s"]

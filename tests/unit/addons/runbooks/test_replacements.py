@@ -34,6 +34,7 @@ def lint_errors(tmp_path, text, *options):
     return [(entry["rule"], entry["line"]) for entry in report["findings"] if entry["level"] == "error"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [(), ("--verb", "replace"), ("--verb", "all"), ("--members", "5")])
 def test_replacement_is_one_procedure_without_scaling(tmp_path, options):
     assert lint_errors(tmp_path, REPLACE, *options) == []
@@ -45,6 +46,7 @@ def test_verb_option_splits_replacement_into_remove_and_add():
     assert [entry.verb for entry in reader.infer_clusters(REPLACE.encode(), "a.md", "add")] == ["remove", "add"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "error"),
     [
@@ -64,6 +66,7 @@ def test_status_commands_without_sample_output_are_not_health_check(tmp_path):
     assert "KICK-HEALTH" in dict(lint_errors(tmp_path, text))
 
 
+@pytest.mark.slow
 def test_lint_reports_id_looked_up_in_wrong_database(tmp_path):
     text = (OPERATOR_RUNBOOKS / "shrink.zh.md").read_text(encoding="utf-8")
     assert ("WILL-FAIL", 32) in lint_errors(tmp_path, text)
@@ -73,6 +76,7 @@ def test_lint_reports_id_looked_up_in_wrong_database(tmp_path):
     assert lint_errors(tmp_path, corrected) == []
 
 
+@pytest.mark.slow
 def test_lint_checks_master_nodes_in_helm_command(tmp_path):
     text = (OPERATOR_RUNBOOKS / "helm-remove.md").read_text(encoding="utf-8")
     assert set(lint_errors(tmp_path, text)) == {("NODE-IPS", 21), ("WILL-FAIL", 21)}  # A run confirms the rule.
@@ -81,6 +85,7 @@ def test_lint_checks_master_nodes_in_helm_command(tmp_path):
     assert ("WILL-FAIL", 21) in lint_errors(tmp_path, corrected.replace("\\,", ","))
 
 
+@pytest.mark.slow
 def test_gate_attributes_failure_to_faulty_line(tmp_path):
     path = tmp_path / "page.md"
     path.write_text(REPLACE.replace("sb kick e516", "sb kick 91aa"), encoding="utf-8")
@@ -105,6 +110,7 @@ def test_mentioned_nodes_are_found_in_variables_and_tables(text, joins, members,
     assert mentioned.guess_target_address(is_joining=joins).replace("10.5.0.", "") == target
 
 
+@pytest.mark.slow
 def test_rollback_section_is_not_treated_as_second_procedure(tmp_path):
     rollback = "\n## 5. 回滚\n\n### 标签\n\n```\n# 恢复\nkubectl label node sh-m3 kube-ovn/role=master\n```\n"
     assert lint_errors(tmp_path, REPLACE + rollback) == []
@@ -113,6 +119,7 @@ def test_rollback_section_is_not_treated_as_second_procedure(tmp_path):
     assert lint_errors(tmp_path, f"{REPLACE}{rollback}## 6. 清理\n\n    ssh sh-m1 rm -rf /etc/origin/ovn\n")
 
 
+@pytest.mark.slow
 def test_helm_values_are_read_from_yaml_block_in_document(tmp_path):
     text = (
         (OPERATOR_RUNBOOKS / "helm-remove.md")

@@ -88,6 +88,7 @@ ssh {FIRST} "cat /tmp/nb > {DIRECTORY}/ovnnb_db.db"
 {K} rollout status deploy/ovn-central --timeout=600s"""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "first_line", ["sleep 10", pytest.param("sleep $(expr 5 + 5)", marks=[pytest.mark.slow, needs_sandbox])]
 )
@@ -99,6 +100,7 @@ def test_header_rule_applies_to_recovery_that_lint_can_only_run(
     assert lint(tmp_path / "rebuild.sh", text, *OLD_RELEASE) == (ExitCode.OK, [*expected, ("STANDALONE-COPY", 4)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", ["kubectl ko nb restore", "kubectl-ko nb restore", 'KO="kubectl ko"; $KO nb backup && $KO nb restore']
 )

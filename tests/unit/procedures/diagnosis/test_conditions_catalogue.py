@@ -40,6 +40,7 @@ def test_healthy_cluster_has_no_findings(members: int) -> None:
     assert diagnose(healthy(members, 1).view()) == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BY_ID)
 def test_each_unhealthy_condition_produces_only_its_own_finding(name: str) -> None:
     checks = findings(name)
@@ -53,6 +54,7 @@ def test_each_unhealthy_condition_produces_only_its_own_finding(name: str) -> No
         assert check.evidence or name in ("VERSION", "DRIFT", "HALFWAY", "PODS"), "the finding must cite evidence"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BY_ID)
 def test_similar_situation_does_not_produce_wrong_finding(name: str) -> None:
     situation, instead = SIMILAR_CASES[name]
@@ -60,6 +62,7 @@ def test_similar_situation_does_not_produce_wrong_finding(name: str) -> None:
     assert {check.id for check in checks} == ({instead} if instead else set()), [check.seen for check in checks]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", BY_ID)
 def test_destructive_advice_never_targets_leader(name: str) -> None:
     view, _ = POSITIVE_CASES[name]()

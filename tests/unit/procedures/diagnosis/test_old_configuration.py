@@ -29,6 +29,7 @@ def find(cluster: Cluster, *runs: RunRecord, files: dict[str, NodeFiles] | None 
     return next((check for check in diagnose(with_backups(cluster.view(), runs), files) if check.id == ID), None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("listed", "runs"),
     [
@@ -76,6 +77,7 @@ UNSAFE = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", UNSAFE)
 def test_finding_has_no_commands_if_restart_is_unsafe(name: str) -> None:
     assert UNSAFE[name](with_node_ips(D, A, B)).commands == ()

@@ -110,6 +110,7 @@ def test_full_disk_takes_precedence_over_damage(error: str) -> None:
     assert "recover" not in check.todo
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "response",
     [

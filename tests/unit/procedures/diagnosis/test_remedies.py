@@ -32,6 +32,7 @@ def parse_suggested_plans(check: Check) -> list[PlanRequest]:
     return requests
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", [*POSITIVE_CASES.values(), *(one for one, _ in SIMILAR_CASES.values())])
 def test_every_suggested_plan_passes_preflight_checks(situation: Callable[[], Situation]) -> None:
     view, files = situation()
@@ -46,6 +47,7 @@ def test_every_suggested_plan_passes_preflight_checks(situation: Callable[[], Si
             assert not refusals, f"{check.id}: {request.quoted_arguments}: {refusals[0].id}: {refusals[0].seen}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", POSITIVE_CASES.values(), ids=POSITIVE_CASES)
 def test_advice_that_suggests_plan_contains_no_mutating_commands(situation: Callable[[], Situation]) -> None:
     """A plan after "or, if" is an alternative for a different goal, so it does not count."""

@@ -16,6 +16,7 @@ from harness.report.text import headline
 from harness.runner import Runner
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("verb", ["replace", "add", "remove"])
 def test_status_reports_manual_run_as_incomplete_change(verb: str) -> None:
     spec = ClusterSpec(members=4 if verb == "remove" else 3, spares=1, versions=V1_13_OVS_3_1)
