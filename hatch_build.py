@@ -1,6 +1,4 @@
-"""Add generated files to the wheel: type stubs and, with ``OVNSWAP_BUILD=compiled``, the simulator's C extensions.
-
-The stubs let type checkers find moved modules under their released names.
+"""Add the simulator's C extensions to the wheel if ``OVNSWAP_BUILD`` is ``compiled``.
 
 The hatch-mypyc plugin is not used, because it puts each extension next to its source, where every import would load it.
 ``harness/util/compiled.py`` explains why only ``rehearse`` and ``gate`` may do that.
@@ -30,30 +28,20 @@ class WheelBuildHook(BuildHookInterface):
         return self.config["compiler-dependencies"] if is_compiled_build() else []
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        if version == "editable" and is_compiled_build():
+        if not is_compiled_build():
+            return
+        if version == "editable":
             sys.exit("an editable install cannot be compiled -> unset OVNSWAP_BUILD, and run make compiled")
         sys.path.insert(0, self.root)
+        from bench.compile import build_for_wheel
+        from harness.util.compiled import WHEEL_FOLDER
+
         self.folder = tempfile.TemporaryDirectory()
-        included = build_data["force_include_editable" if version == "editable" else "force_include"]
-        included[str(self._write_stubs())] = "harness-stubs"
-        if is_compiled_build():
-            from bench.compile import build_for_wheel
-            from harness.util.compiled import WHEEL_FOLDER
-
-            extensions = Path(self.folder.name, "extensions")
-            build_for_wheel(extensions)
-            included[str(extensions)] = WHEEL_FOLDER
-            build_data.update(pure_python=False, infer_tag=True)
-
-    def _write_stubs(self) -> Path:
-        from harness.compat import stubs
-
-        directory = Path(self.folder.name, "stubs")
-        for name, text in [("py.typed", "partial\n"), *stubs()]:
-            path = directory / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
-        return directory
+        extensions = Path(self.folder.name, "extensions")
+        build_for_wheel(extensions)
+        build_data["force_include"][str(extensions)] = WHEEL_FOLDER
+        build_data.update(pure_python=False, infer_tag=True)
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
-        self.folder.cleanup()
+        if is_compiled_build():
+            self.folder.cleanup()

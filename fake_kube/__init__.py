@@ -6,10 +6,3 @@ can run simulated or real servers. The package needs only the standard library.
 
 Start with ``cluster.py`` and ``kubelet.py``. ``README.md`` has measured timings and explains how to extend the model.
 """
-
-from contextlib import suppress
-from importlib import import_module
-
-# If the harness package is installed, import it. It registers the former names of modules that were renamed.
-with suppress(ModuleNotFoundError):
-    import_module("harness")

@@ -7,9 +7,6 @@ Start with ``server.py``, then read ``process.py``, which runs a server on a clo
 lists the differences between OVS releases and explains how to add a release.
 """
 
-from contextlib import suppress
-from importlib import import_module
-
 from fake_raft.clock import Timer, VirtualClock
 from fake_raft.disk import Disk
 from fake_raft.network import Choices, Network
@@ -40,6 +37,3 @@ __all__ = [
     "check_file",
     "is_idle_leader",
 ]
-
-with suppress(ModuleNotFoundError):  # Importing ovnswap makes modules available under their former names.
-    import_module("harness")

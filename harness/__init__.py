@@ -141,7 +141,6 @@ _DEFINING_MODULES = {
 ``procedures`` is not listed, because it is a package.
 """
 
-import_module("harness.compat").install()
 import_module("harness.util.compiled").install()
 
 if not TYPE_CHECKING:  # Hide this function from type checkers, so that they reject names that are not imported above.

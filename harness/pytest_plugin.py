@@ -1,12 +1,9 @@
 """The public name of the pytest plugin, which is implemented in :mod:`_ovnswap_pytest.plugin`."""
 
 import sys
-from functools import partial
 
 from _ovnswap_pytest import plugin
 from _ovnswap_pytest.plugin import *  # noqa: F403
-from harness.compat import released
 
 # pytest identifies a plugin by its module object. With two objects, it would register each option twice.
-vars(plugin)["__getattr__"] = partial(released, __name__)
 sys.modules[__name__] = plugin

@@ -11,7 +11,6 @@ from typing import TypeVar
 
 import pytest
 
-from harness import scenario
 from harness.cluster.spec import ClusterSpec
 from harness.runner import Pace, Runner
 from harness.scenario import (
@@ -72,11 +71,6 @@ NOT_IN_DEFAULT_KIND_RUN = pytest.mark.further(unless_named=True)
 
 The nightly run names every file.
 """
-
-
-def __getattr__(name: str) -> object:
-    """Resolve the names that earlier releases exported from this module, such as ``in_order``."""
-    return getattr(scenario, name)
 
 
 def mainly(primary: T, values: Iterable[T]) -> list[object]:

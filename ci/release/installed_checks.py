@@ -35,10 +35,10 @@ def remove(view, name):
 """
 PROCEDURE_WITH_SUBCLASSES = """
 from harness import Tape
-from harness.invariants import Property  # This is the released name of Invariant.
+from harness.invariants import Invariant
 from harness.procedures import guarded
 
-class OurProperty(Property):
+class OurInvariant(Invariant):
     id = "OURS-1"
 
 class OurTape(Tape):

@@ -105,8 +105,7 @@ def install() -> None:
     """Make later imports prefer the simulator's C extensions, if they are enabled and up to date."""
     if os.environ.get(COMPILED_VARIABLE) == "1" and (folder := find_extensions()) is not None:
         Extensions.folder = folder
-        # Index 0 is harness.compat's finder. It must stay first, because it wraps the modules that the others find.
-        sys.meta_path.insert(1, Extensions)
+        sys.meta_path.insert(0, Extensions)
 
 
 class Extensions:

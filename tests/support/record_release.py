@@ -28,7 +28,7 @@ for method in ("resolve", "absolute"):
     def keep_backup(path, *args, original=getattr(Path, method), **options):
         return path if path.name == "nb.backup" else original(path, *args, **options)
     setattr(Path, method, keep_backup)
-from harness.cli import cli
+from harness.cli.app import cli
 plans = json.load(sys.stdin)
 for name, words in plans.items():
     result = CliRunner().invoke(cli, ["plan", *words.split(), "--backend", "sim", "-f", name + ".json"])
@@ -70,8 +70,7 @@ def record(commit: str, scratch: Path, target: Path) -> None:
     """Record the release ``commit``. Its code is unpacked in ``scratch``, and writes its files to ``target``."""
     subprocess.run(["tar", "-x", "-C", scratch], input=git("archive", commit), check=True)
 
-    paths = [path for path in ("conftest.py", "scenarios", "ci/sampling.py") if (scratch / path).exists()]
-    (target / "scenarios.tar.gz").write_bytes(gzip.compress(git("archive", commit, *paths), mtime=0))
+    (target / "scenarios.tar.gz").write_bytes(gzip.compress(git("archive", commit, "scenarios/corpus"), mtime=0))
 
     plans = {name: PLAN_ARGUMENTS[name] for release, name in SAVED if release == commit}
     if "restore" in plans:

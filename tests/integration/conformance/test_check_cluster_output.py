@@ -19,8 +19,8 @@ from fake_raft.process import ProcessStarted
 from harness.cluster import Database
 from harness.cluster.raft_events import EventSource, RaftEvent
 from harness.executors.sim.raft_events import FACT_CONVERTERS, to_opened_event
-from harness.invariants import RAFT, ModelValidity, Monitor
-from harness.invariants.validity import CHECK_CLUSTER_ERRORS, property_id_for_error
+from harness.invariants import RAFT, Monitor
+from harness.invariants.validity import CHECK_CLUSTER_ERRORS, ModelValidity, property_id_for_error
 from tests.support.conformance.backends.real import SCHEMA
 from tests.support.conformance.ovs_installations import HOST, Installation, require_installation
 

@@ -375,7 +375,7 @@ def test_kept_cluster_survives_close_and_sweep() -> None:
 
 CHILD_SCRIPT = """
 import sys
-from harness.executors.ovsdb import OvsdbExecutor
+from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb import run_directories
 from harness.cluster.spec import ClusterSpec
 

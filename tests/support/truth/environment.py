@@ -23,7 +23,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.executors import kube
 from harness.executors.kube import discovery, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube import executor as kube_executor
-from harness.executors.sim import client, database_files, northd
+from harness.executors.sim import client, database_files
 from harness.procedures.steps.kubectl_ko import find_leader_pod
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
@@ -141,7 +141,6 @@ class CliEnvironment:
         for module, name, seconds in (
             (client, "WRITE_INTERVAL", 8.0),
             (client, "RETRY_DELAY", 4.0),
-            (northd, "PERIOD", 4.0),
             (kube_executor, "POLL_INTERVAL", 6.0),
         ):
             patch.setattr(module, name, seconds)  # Less frequent writes and polls are sufficient, and save CPU time.

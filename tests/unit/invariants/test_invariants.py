@@ -9,7 +9,7 @@ import pytest
 
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
-from harness.invariants import END_STATE, ElectionSafety, EndState, Monitor, procedure, violations
+from harness.invariants import END_STATE, ElectionSafety, EndState, Monitor, violations
 from harness.invariants.actions import OPERATOR, OperatorAction
 from harness.procedures import guarded
 from tests.support.messages import mentions
@@ -170,7 +170,6 @@ def test_leader_of_same_term_in_other_cluster_does_not_violate_election_safety()
 
 def test_resetting_min_ready_seconds_left_by_interrupted_run_is_not_reported() -> None:
     """A resumed run resets the value that the interrupted run had set. Other values must be preserved."""
-    assert procedure.BRAKE == guarded.BRAKE
     assert (
         violations(build_end_state(healthy(3), before=with_central_settings(min_ready_seconds=guarded.BRAKE).view()))
         == []

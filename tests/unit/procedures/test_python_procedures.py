@@ -43,7 +43,7 @@ import dataclasses, pathlib, sys
 from harness import BadInput, Plan, procedures
 from harness.procedures import steps
 from harness.cluster import DATABASES, Database
-from harness.procedures import lookup
+from harness.procedures.planning import lookup
 
 pathlib.Path("imported").touch()
 print("output of the module")
@@ -61,7 +61,7 @@ def replace(view, old, new, options):
 retire = remove
 
 def _with_steps(view, name, new_steps):
-    return Plan("documented", "remove", lookup.target(lookup.leaver(view, name)), None, new_steps)
+    return Plan("documented", "remove", lookup.to_target(lookup.find_old_node(view, name)), None, new_steps)
 
 def remove_nb_only(view, name):
     plan = remove(view, name)
@@ -86,7 +86,7 @@ def remove_raises_for_five(view, name):
     return remove(view, name)
 
 def remove_raises_on_resume(view, name):
-    assert not lookup.central(view).paused
+    assert not lookup.require_central(view).paused
     return remove(view, name)
 
 def remove_exits(view, name):

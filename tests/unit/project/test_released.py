@@ -13,7 +13,7 @@ from typing import Any
 import click
 import pytest
 
-from harness.cli import cli
+from harness.cli.app import cli
 from harness.errors import ExitCode
 from harness.procedures.plan import load
 from harness.procedures.steps import SetEnv
