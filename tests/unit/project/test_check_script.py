@@ -225,7 +225,7 @@ def test_nightly_run_has_one_job_for_each_nightly_marker(checkout: Path) -> None
 def test_nightly_run_includes_every_test_module_that_needs_kind(checkout: Path) -> None:
     run(checkout, "ci/check.sh nightly")
     selected = [ROOT / line.split()[-1] for line in log(checkout) if line.startswith("kind ")]
-    marker = re.compile(r'(?m)^(@|pytestmark = \[?)pytest\.mark\.ovn\(backends=\["kind"')
+    marker = re.compile(r'(?m)^(@|pytestmark = [\w\s.,\[]*)pytest\.mark\.ovn\(backends=\["kind"')
     modules = [path for path in (ROOT / "tests").rglob("test_*.py") if marker.search(path.read_text(encoding="utf-8"))]
     assert modules
     assert [path for path in modules if not any(map(path.is_relative_to, selected))] == []
