@@ -126,8 +126,7 @@ def private_modules_stay_in_parent_package(module: str, tree: ast.Module) -> Ite
         for depth in range(1, len(parts)):
             parent, private = ".".join(parts[:depth]), ".".join(parts[: depth + 1])
             if parts[depth].startswith("_") and private in trees() and not within(module, (parent,)):
-                fix = "remove its underscore, and add the old path to harness/released_names.txt"
-                yield line, f"imports {private} from outside {parent} -> {fix}"
+                yield line, f"imports {private} from outside {parent} -> remove its underscore"
 
 
 # -- Determinism rules --
