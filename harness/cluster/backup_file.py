@@ -26,7 +26,7 @@ from harness.cluster.backups.loading import read_records, require_ovsdb_tool
 from harness.cluster.backups.repair import diagnose_loading
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import BadInput
-from harness.util.quoting import quote_path, word
+from harness.util.quoting import quote_path
 
 _RECORD_HEADER_PATTERN = re.compile(rb"OVSDB (?:JSON|CLUSTER) (\d{1,19}) ([0-9a-f]{40})\n")
 _CLUSTERED_MAGIC = b"OVSDB CLUSTER"
@@ -153,16 +153,6 @@ def as_standalone(records: Iterable[dict[str, Any]]) -> bytes:
     return b"".join(
         b"OVSDB JSON %d %s\n%s" % (len(line), hashlib.sha1(line).hexdigest().encode(), line) for line in lines
     )
-
-
-def restore_command(path: str, database: Database, directory: str) -> str:
-    """Return the shell command that restores a lost database from the backup.
-
-    It must run on the first node of NODE_IPS while no ovn-central pod is running. Kube-OVN's start script bootstraps a
-    cluster from a standalone file on that node, and discards the file on other nodes (``start-db.sh``,
-    ``create_cluster`` in ovs-lib).
-    """
-    return f"cp {word(path)} {word(f'{directory}/{database.file}')}"
 
 
 # -- inspection with ovsdb-tool ----------------------------------------------------------------------------------------

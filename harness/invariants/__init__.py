@@ -25,9 +25,6 @@ from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite, OneCluste
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import VALIDITY_PROPERTIES
 
-World = RunContext
-"""The original name of :class:`RunContext`, kept for compatibility."""
-
 CATALOGUE = (*RAFT, *PROCEDURE_PROPERTIES, *LIVENESS_PROPERTIES, *VALIDITY_PROPERTIES)
 """All properties, ordered by ID within each group."""
 
@@ -66,6 +63,5 @@ __all__ = [
     "OperatorAction",
     "RunContext",
     "Violation",
-    "World",
     "violations",
 ]

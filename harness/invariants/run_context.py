@@ -54,8 +54,6 @@ class RunContext:
     """The times at which :meth:`set_waiver` changed ``waived``."""
     first_fault_at: float = field(default=math.inf, kw_only=True)
     """The time of the first fault that had an effect during the run."""
-    own_term: bool = False
-    """Unused. It is kept because code written for earlier releases sets it."""
     faults_end_at: float = field(default=-1.0, kw_only=True)
     """The time until which a scenario keeps a lasting fault. A membership change can only be late after it."""
     forgiven: frozenset[str] = frozenset()
@@ -63,8 +61,6 @@ class RunContext:
 
     This alone exempts nothing from P2. The fault must also have taken the host's server down.
     """
-    awaiting_fault: set[str] = field(default_factory=set, kw_only=True)
-    """Unused. It is kept because code written for earlier releases may set it."""
     forgetful: set[str] = field(default_factory=set)
     """The nodes that may have lost data, for example because the disk was wiped, was restored or ignored syncs."""
     put_back: dict[str, float] = field(default_factory=dict)

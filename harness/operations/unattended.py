@@ -1,7 +1,9 @@
 """Apply a membership change under a supervisor that reruns the same command until it succeeds, such as a Job.
 
 Each attempt starts without local state, so the cluster's run records determine whether it starts, resumes or only
-confirms the change. The exit code tells the supervisor whether to retry: see :data:`FINAL_EXIT_CODES`.
+confirms the change. The exit code tells the supervisor whether to retry. It must not retry after ``FAILED``, ``USAGE``,
+``REFUSED`` or ``STOPPED_SAFE``. A retry would hide a failed final check, repeat an invalid or refused request, or
+override a requested stop.
 """
 
 from __future__ import annotations
@@ -23,12 +25,6 @@ from harness.procedures.request import PlanRequest
 from harness.report.run_outcome import RunOutcome
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back
 
-FINAL_EXIT_CODES = (ExitCode.FAILED, ExitCode.USAGE, ExitCode.REFUSED, ExitCode.STOPPED_SAFE)
-"""The exit codes after which a supervisor must not retry.
-
-A retry would hide a failed final check, repeat an invalid or refused request, or override a requested stop.
-"""
-
 
 def apply_unattended(
     cluster: ClusterRef, request: PlanRequest, callbacks: Callbacks, settings: RunSettings
@@ -36,7 +32,7 @@ def apply_unattended(
     """Start, resume or confirm the change ``request``, like ``ovnswap apply --unattended``.
 
     Errors are raised or returned as in :func:`harness.operations.changes.apply_change`. An error that another attempt
-    can overcome never has one of the :data:`FINAL_EXIT_CODES`.
+    can overcome never has an exit code that stops the supervisor.
     """
     validate_request(request)
     _require_repeatable(request, settings)

@@ -45,7 +45,7 @@ from harness.procedures.planning.change.notes import (
     warn_about_small_cluster,
 )
 from harness.procedures.planning.client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
-from harness.procedures.planning.client_updates import build_update, schedule_updates
+from harness.procedures.planning.client_updates import schedule_updates
 from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
 from harness.procedures.planning.transfer_notes import build_transfer_notes
@@ -418,11 +418,3 @@ def _has_incomplete_change(view: ClusterView) -> bool:
         return False
     workload = lookup.require_central(view)
     return workload.paused or workload.replicas != len(lookup.read_node_ips(view)) or is_min_ready_overridden(workload)
-
-
-def build_client_updates(view: ClusterView, after: tuple[str, ...], options: PlanOptions = PlanOptions()) -> list[Step]:
-    """Return the steps that set OVN_DB_IPS on every client of ovn-central and then verify the final state."""
-    plan_steps: list[Step] = []
-    for workload in lookup.find_clients(view):
-        plan_steps += build_update(workload, after, options.at_once)
-    return [*plan_steps, steps.ConfirmEnd(after)]

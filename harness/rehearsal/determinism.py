@@ -112,8 +112,3 @@ def rerun(
     return len(summaries), tuple(
         NondeterministicRun(result.case, first_digests[result.case], result.digest) for result in differing
     )
-
-
-def compute_run_digests(cases: Sequence[Case]) -> list[str]:
-    """Run the cases and return a fingerprint (digest) of each run. This is called in a new process."""
-    return [summary.digest for summary in worker_pool.ordered_map(single_run.run, cases, 1, use_processes=True)]

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import closing
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate.cluster_matrix import (
+    NEW,
     VERSION_PROFILES,
+    ClusterVariant,
 )
 from harness.addons.gate.engine import GateSettings
 from harness.addons.gate.subject import Subject, subjects_from_file
+from harness.addons.runbooks import lint, reader
+from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
 from harness.procedures import guarded
@@ -56,3 +61,14 @@ def exported(members: int = 3) -> bytes:
 
 def succeed(case: Case) -> RunSummary:
     return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 1, (), "", 0.0)
+
+
+def lint_parsable_parts(data: bytes, name: str) -> Iterator[LintFinding]:
+    """Yield the lint findings for the parts of a program that can be parsed. Only a run can check the rest."""
+    for inferred in reader.infer_clusters(data, name):
+        view = Subject.view(
+            ClusterVariant(inferred.spec.members, NEW, False, inferred.spec.versions, base=inferred.spec)
+        )
+        procedures = reader.read_runbook(data, name, view, inferred.node, lab=True)
+        all_findings = lint.lint(next(procedure for procedure in procedures if procedure.line == inferred.line), view)
+        yield from (finding for finding in all_findings if finding.rule not in lint.LINE_RULES)

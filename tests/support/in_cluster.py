@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from harness.errors import ExitCode
 from tests.support.paths import ROOT
 
 Object = dict[str, Any]
@@ -73,3 +74,10 @@ def command(workload: str, config: Mapping[str, str], node: str, root: str) -> t
                 assert variable["valueFrom"] == {"fieldRef": {"fieldPath": "spec.nodeName"}}
                 environment[variable["name"]] = node
     return [argument.replace("=/", f"={root}/") for argument in container["args"]], environment
+
+
+FINAL_EXIT_CODES = (ExitCode.FAILED, ExitCode.USAGE, ExitCode.REFUSED, ExitCode.STOPPED_SAFE)
+"""The exit codes after which a supervisor must not retry.
+
+A retry would hide a failed final check, repeat an invalid or refused request, or override a requested stop.
+"""

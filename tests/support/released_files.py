@@ -11,15 +11,6 @@ from pathlib import Path
 from tests.support.paths import RELEASE_RECORDS_DIR, ROOT
 
 
-def read_options() -> dict[str, list[str]]:
-    """Return the options that versions 0.1.0 to 0.8.0 had, by command."""
-    options: dict[str, list[str]] = {}
-    for line in (RELEASE_RECORDS_DIR / "options.txt").read_text(encoding="utf-8").splitlines():
-        head, _, names = line.partition(":")
-        options.setdefault(head.partition(" ")[2], []).extend(names.split())
-    return options
-
-
 def read_archive(path: Path) -> dict[str, bytes]:
     """Return the content of each file in a tar archive, by path."""
     with tarfile.open(path) as archive:

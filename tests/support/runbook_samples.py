@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from harness.addons.runbooks.command_table import ParsedLine
+from harness.addons.runbooks.formats.source_file import Heading, SourceCommand
+from harness.addons.runbooks.tracer import TraceInput, trace_commands
 from harness.cluster import ClusterView
+from harness.cluster.spec import ClusterSpec
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
 from tests.support.views import healthy
@@ -38,3 +44,12 @@ def plans() -> dict[str, tuple[ClusterView, Plan]]:
         "five": (five, guarded.remove(five, A)),
         "page": (three, documented.remove(three, C)),
     }
+
+
+def trace_parts(parts: Sequence[SourceCommand | Heading], shell: bool) -> list[ParsedLine]:
+    """Dry-run ``parts`` on the default cluster, and return the commands, headings and unrecognized lines."""
+    spec = ClusterSpec(spares=1)
+    full_text = "\n".join(part.text for part in parts)
+    return trace_commands(TraceInput("runbook", full_text, parts, {}, not shell), spec, spec.node_names()[2], dry=True)[
+        0
+    ]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -15,6 +15,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.steps import CONTROLLER, RollNextPod
+from harness.rehearsal import single_run, worker_pool
+from harness.rehearsal.case import Case
 from harness.runner import Runner, RunResult
 from tests.support.views import names_of
 
@@ -164,3 +166,8 @@ def finish(lab: Lab, planner: Planner, *, patience: int = 60) -> RunResult:
     if planner(lab.view()).refusals:
         lab.idle(patience)
     return run(lab, planner)[1]
+
+
+def compute_run_digests(cases: Sequence[Case]) -> list[str]:
+    """Run the cases in a new process, and return the digest of each run."""
+    return [summary.digest for summary in worker_pool.ordered_map(single_run.run, cases, 1, use_processes=True)]

@@ -289,7 +289,6 @@ class StageRunner:
             cases_digest=hashlib.sha256(json.dumps(cases).encode()).hexdigest()[:16],
             uses_fixed_list=self._settings.uses_fixed_list,
             has_missing_runs=bool(self._lost),
-            has_ended_early=False,
             has_lost_writes=any(has_lost_writes(summary) for _, _, summary in self.counted_runs),
         )
 

@@ -17,7 +17,7 @@ from harness.addons.gate.gaps import Gap, explain_gaps, list_command_gaps, list_
 from harness.addons.gate.not_simulated import select_errors
 from harness.addons.gate.subject import Subject
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks.lint import ROOT_CAUSE_RULES, LintFinding
+from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
 from harness.cluster.recording import Recording
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
@@ -62,8 +62,6 @@ class FailureMode:
     """The reason why the runs of this group are exempt, or "" if they count against the procedure."""
     replay_skip_reason: str = ""
     """The reason why a requested replay on real servers has no result."""
-    release: str = ""
-    """Always "". Like ``affected_releases``, it exists only for programs that were written for earlier releases."""
     file: str = ""
     """The file that ``line`` refers to, such as a called script or a Python module, or "" for the runbook itself."""
     simulated_recording: Recording | None = None
@@ -80,7 +78,6 @@ class FailureMode:
     """
     ovs_bug: str = ""
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
-    affected_releases: tuple[str, ...] = ()
     base_difference: str = ""
     """The reason why a pull request does not inherit the shortest run from its base, or ""."""
     max_seconds_without_quorum: float = 0.0
@@ -121,14 +118,12 @@ class PullRequestResult:
         cases_digest: A fingerprint of the cases that ran.
         uses_fixed_list: Whether the standard list was selected, instead of a number of runs or all cases.
         has_missing_runs: Whether a case or its run on the base has no result, for example after a timeout.
-        has_ended_early: Always false. It exists only for programs that were written for earlier releases.
         has_lost_writes: Whether a run that is not exempt lost writes.
     """
 
     cases_digest: str
     uses_fixed_list: bool
     has_missing_runs: bool
-    has_ended_early: bool
     has_lost_writes: bool
 
 
@@ -282,11 +277,6 @@ class GateResult:
     @property
     def errors(self) -> tuple[LintFinding, ...]:
         return select_errors(self.findings, strict=self.strict)
-
-    @property
-    def root_cause_findings(self) -> tuple[LintFinding, ...]:
-        """The lint errors that predict a failure without any fault. They do not affect the reported cause."""
-        return tuple(finding for finding in self.errors if finding.rule in ROOT_CAUSE_RULES)
 
     def rate_findings(self, findings: Iterable[LintFinding]) -> tuple[LintFinding, ...]:
         """Return ``findings`` at the levels that they have in this result. If the file ran, its runs decide."""

@@ -27,14 +27,10 @@ class PullRequest:
     Attributes:
         approvals: The location and the reason of each approval, by digest.
         base_directory: A copy of the current directory from the base commit, if there is one.
-        has_changed_settings, has_approved_failures: Unused. They exist only for programs that were written for
-            earlier releases.
     """
 
     approvals: Mapping[str, str] = field(default_factory=dict)
     base_directory: Path | None = None
-    has_changed_settings: bool = False
-    has_approved_failures: bool = False
 
 
 @dataclass(frozen=True, slots=True)

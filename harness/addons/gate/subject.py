@@ -427,17 +427,6 @@ def subjects_from_file(
     return chosen
 
 
-def lint_parsable_parts(data: bytes, name: str) -> Iterator[LintFinding]:
-    """Yield the lint findings for the parts of a program that can be parsed. Only a run can check the rest."""
-    for inferred in reader.infer_clusters(data, name):
-        view = Subject.view(
-            ClusterVariant(inferred.spec.members, NEW, False, inferred.spec.versions, base=inferred.spec)
-        )
-        procedures = reader.read_runbook(data, name, view, inferred.node, lab=True)
-        all_findings = lint.lint(next(procedure for procedure in procedures if procedure.line == inferred.line), view)
-        yield from (finding for finding in all_findings if finding.rule not in lint.LINE_RULES)
-
-
 def _subjects_from_runbook(file: Subject, node: str) -> Iterator[Subject]:
     """Yield a :class:`Subject` for each procedure in the runbook ``file``.
 

@@ -115,18 +115,3 @@ def _rebuild_steps(model: MembershipModel, path: list[State], violated_property:
         )
         state = steps[-1].state
     return [*steps, next(step for step in model.transitions_from(state) if step.broken == violated_property)]
-
-
-def replay_violation(violation: Violation) -> Property | None:
-    """Replay a violation's actions without searching, and return the property that the last one violates, or None.
-
-    Raise ValueError if an action is impossible or follows a violation.
-    """
-    model = MembershipModel(violation.rules, violation.bounds, violation.judged)
-    state, broken = model.initial_state(), None
-    for position, action in enumerate(violation.actions):
-        possible = [step for step in model.transitions_from(state) if action.matches(step.move)]
-        if broken is not None or len(possible) != 1:
-            raise ValueError(f"action {position + 1} is not possible in this state: {action.text}")
-        _, state, broken = possible[0]
-    return broken

@@ -36,7 +36,6 @@ def read_cluster(
     namespace: str | None = None,
     node_ips: Sequence[str] | None = None,
     partly: bool = False,
-    strict: bool = False,
 ) -> KnownCluster:
     """Build a cluster view from ``texts``, which are recognized by content and may be in any order.
 
@@ -50,7 +49,6 @@ def read_cluster(
         namespace: Overrides the namespace in the input.
         node_ips: The ordered NODE_IPS list, which overrides the input.
         partly: Accept a single server's status, as for a status report. A plan needs both databases and the pods.
-        strict: Reject an input without cluster information instead of listing it in ``unread``.
     """
     check_overrides(namespace, node_ips)
     trimmed = trim_truncated(texts)
@@ -58,7 +56,7 @@ def read_cluster(
     if truncated_at and not partly:
         raise describe_truncation(truncated_at)
     try:
-        cluster = _read_newest(trimmed, namespace, node_ips, partly=partly, strict=strict)
+        cluster = _read_newest(trimmed, namespace, node_ips, partly=partly)
     except (BadInput, Refused):
         if truncated_at:
             raise describe_truncation(truncated_at) from None
@@ -70,7 +68,7 @@ def read_cluster(
 
 
 def _read_newest(
-    trimmed: TrimmedInput, namespace: str | None, node_ips: Sequence[str] | None, *, partly: bool, strict: bool
+    trimmed: TrimmedInput, namespace: str | None, node_ips: Sequence[str] | None, *, partly: bool
 ) -> KnownCluster:
     texts = trimmed.texts
     # Use only the newest file from ovnswap collect, because each one describes the whole cluster. Otherwise, the old
@@ -90,8 +88,6 @@ def _read_newest(
     is_collected = len(current) == 1 and current[0] in collected_at
     if older or not is_collected:
         check_one_cluster([gathered, *older])
-    if strict and gathered.strangers:
-        raise gathered.strangers[0][1]
     try:
         if is_collected:
             check_one_cluster([gathered])

@@ -347,16 +347,6 @@ def extract_procedure(data: bytes, name: str, verb: str) -> bytes:
     raise BadInput(f"{name} has no procedure to {verb} a node", todo="omit --verb")
 
 
-def trace_parts(parts: Sequence[SourceCommand | Heading], shell: bool) -> list[ParsedLine]:
-    """Dry-run ``parts`` on the default cluster, and return the commands, headings and unrecognized lines."""
-    from harness.addons.runbooks.tracer import TraceInput, trace_commands
-
-    full_text = "\n".join(part.text for part in parts)
-    return trace_commands(
-        TraceInput("runbook", full_text, parts, {}, not shell), _DEFAULT_SPEC, _DEFAULT_SPEC.node_names()[2], dry=True
-    )[0]
-
-
 def spec_from_view(view: ClusterView, text: str) -> ClusterSpec:
     """Return a healthy cluster with the names, addresses and server IDs of ``view``.
 

@@ -205,7 +205,7 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
     elif name == "topics":
         entries = [entry for entry in (*explanations(), *other_explanations()) if entry.id in load_details()]
     else:
-        entries = _find_meanings(name)
+        entries = find_meanings(name)
     if form == "json":
         items = [
             {"id": item.id, "title": item.title, "forbidsChanges": item.blocks_plans}
@@ -221,12 +221,7 @@ def explain(name: str | None, form: str | None, path: Path | None) -> None:
         write("\n\n".join("\n".join(format_explanation(entry)) for entry in entries), path)
 
 
-def find_explanation(name: str) -> Explanation:
-    """Look up an ID, ignoring case. Raises :class:`BadInput`, suggesting a similar ID, if it is not found."""
-    return _find_meanings(name)[0]
-
-
-def _find_meanings(name: str) -> list[Explanation]:
+def find_meanings(name: str) -> list[Explanation]:
     """Return every explanation of an ID. For example, ``STALL`` is both a check and a lint rule.
 
     An exact match takes precedence, because the check ``RESTART`` and the fault ``restart`` differ only in case.

@@ -61,7 +61,7 @@ from harness.cli.inputs.programs import (
 from harness.cli.options.budget import apply_min_coverage, at_least_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
 from harness.cli.options.gate import GateOptions as GateOptions  # noqa: PLC0414
-from harness.cli.options.gate import OptionResolver, find_ignored_config, list_cluster_files, load_gate_config
+from harness.cli.options.gate import OptionResolver, find_ignored_config, load_gate_config
 from harness.cli.options.stall import max_stall_option
 from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
@@ -259,7 +259,6 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     "the procedures below DIR that import or read them.",
 )
 @click.option("--base-directory", type=click.Path(path_type=Path), hidden=True)  # For ci/gate.sh.
-@click.option("--list-cluster-files", "lists_cluster_files", is_flag=True, hidden=True)  # For ci/gate.sh.
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
@@ -290,10 +289,6 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     effective fault, a failure that did not repeat, or a change to the cluster that was not simulated), 130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
-    if context.params["lists_cluster_files"]:
-        if files := list_cluster_files(options):
-            write("\n".join(files), None)
-        return
     check_writable(options.path)
     if options.job_summary is not None:
         check_not_protected(options.job_summary)
@@ -323,7 +318,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
 def _print_affected(changed: Sequence[str], root: Path, base: Path | None, options: GateOptions) -> ExitCode:
     """Implement ``--list-affected``. ``base`` is a copy of the current directory from the base commit.
 
-    A file that cannot be evaluated does not hide the other procedures. Released copies of ci/gate.sh pass no ``base``.
+    A file that cannot be evaluated does not hide the other procedures.
     """
     config = load_gate_config(options, announces=False)
     if ignored := find_ignored_config(options, config, root):

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 
-from harness.addons.gate.baselines.read_files import hash_file
 from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, load_config
 from harness.errors import BadInput
 
@@ -58,31 +56,3 @@ class ChangedSettings:
         ]
         keys += [key for key in previous if key not in tables and not self._config.explain_missing(key)]
         return [self._config.name_procedure(key) for key in keys]
-
-
-def has_changed_settings(name: str, config: GateConfig, base: Path, cluster_files: Sequence[str]) -> bool:
-    """Return whether the procedure ``name`` had other arguments, stubs or another cluster in the base commit.
-
-    The gate does not use this function, which exists only for programs that were written for earlier releases. The
-    other arguments are those of :class:`ChangedSettings`.
-    """
-
-    def locate_in_base(path: str | Path) -> Path:
-        return base / os.path.relpath(path)
-
-    def list_tables(version: GateConfig) -> list[Statement]:
-        # The limit on stalls does not affect what happens in a run.
-        return [replace(table, max_stall=None) for table in (version.cluster, version.find_procedure(name))]
-
-    path = config.path or Path(CONFIG_FILE)
-    try:
-        previous = load_config(locate_in_base(path)) if locate_in_base(path).exists() else GateConfig()
-    except BadInput:
-        return True
-    tables = list_tables(config)
-    if tables != list_tables(replace(previous, path=path)):
-        return True
-    files = cluster_files or [config.locate(table.file) for table in tables if table.file][-1:]
-    # A file that is not in the base commit comes from the CI job, and not from the change.
-    committed = (file for file in files if locate_in_base(file).exists())
-    return any(hash_file(Path(file)) != hash_file(locate_in_base(file)) for file in committed)

@@ -130,17 +130,6 @@ def find_ignored_config(options: GateOptions, config: GateConfig, root: Path) ->
     return None if config.path is not None and nearest.samefile(config.path) else Path(os.path.relpath(nearest))
 
 
-def list_cluster_files(options: GateOptions) -> list[str]:
-    """Return the files below the current directory that state the cluster, and the targets of those that are links."""
-    path = options.config or find_config(Path.cwd())
-    config = load_config(path) if path is not None else GateConfig()
-    names = [*options.froms, *([str(path)] if path is not None else [])]
-    if not options.froms:
-        names += [config.locate(table.file) for table in (config.cluster, *config.procedures.values()) if table.file]
-    relative = (os.path.relpath(name) for name in (*names, *map(os.path.realpath, names)))
-    return [name for name in dict.fromkeys(relative) if name.partition(os.sep)[0] != os.pardir]
-
-
 class OptionResolver:
     """Completes the command line's ``options`` for each procedure.
 

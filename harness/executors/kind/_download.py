@@ -16,8 +16,6 @@ import platformdirs
 from harness.errors import BadInput
 
 VERSION = "v0.33.0"
-DEFAULT_KUBERNETES = {"v0.33.0": (1, 37)}
-"""The Kubernetes release of kind's default node image (pkg/apis/config/defaults/image.go), by version of kind."""
 
 CHECKSUMS = {
     "amd64": "aee6151561422756b764a4ae28e7f44cda5af5a9eead3cc9985112b1de8d8e0d",

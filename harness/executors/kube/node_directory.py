@@ -230,13 +230,6 @@ class NodeDirectories:
             )
         return result
 
-    def read_copies(self, node: str, pods: list[Object], names: Sequence[str]) -> tuple[DatabaseCopy, ...] | None:
-        """Return the Raft metadata of the database files ``names``, or None if any of them could not be read."""
-        readings = self._read_files(node, pods, names)
-        if any(isinstance(item, FileProblem) and item.state is not FileState.DAMAGED for item in readings):
-            return None
-        return tuple(item for item in readings if isinstance(item, DatabaseCopy))
-
     def _read_files(self, node: str, pods: list[Object], names: Sequence[str]) -> list[FileReading]:
         """Read the files in a running pod, and retry those that failed in a helper pod, which has more memory."""
         if not names:

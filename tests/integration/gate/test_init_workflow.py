@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.pull_requests import SHARDS, create_repository
-from tests.support.released_files import RELEASED_DIR
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
@@ -115,19 +114,6 @@ def test_unchanged_workflow_fails_only_harmful_change(
     name, harmless, harmful = CHANGES[kind]
     repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
     process = repository.run_workflow(shard)
-    assert process.returncode == int(is_harmful), process.stdout + process.stderr
-    assert len(repository.read_results()) == 1
-
-
-@pytest.mark.parametrize("is_harmful", [False, True], ids=["harmless", "harmful"])
-@pytest.mark.parametrize("script", sorted((RELEASED_DIR / "gate-scripts").glob("*.sh")), ids=lambda path: path.stem)
-def test_released_copy_of_gate_script_still_works(script: Path, is_harmful: bool, tmp_path: Path) -> None:
-    """Each file is ``ci/gate.sh`` of the commit in its name. Users keep the copy that ``init`` wrote."""
-    repository = create_repository(tmp_path, FILES, *RELEASES)
-    (repository.project / "ci/gate.sh").write_bytes(script.read_bytes())
-    name, harmless, harmful = CHANGES["runbook"]
-    repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
-    process = repository.run_workflow(**SHORT)
     assert process.returncode == int(is_harmful), process.stdout + process.stderr
     assert len(repository.read_results()) == 1
 

@@ -15,13 +15,13 @@ from typing import NamedTuple
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.subject import lint_parsable_parts
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution import script_run
 from harness.addons.runbooks.lint import ERROR
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
+from tests.support.gate import lint_parsable_parts
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
 

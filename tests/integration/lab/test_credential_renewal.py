@@ -14,7 +14,6 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from kubernetes import client
 
 from harness.errors import ExitCode, OvnswapError, Refused, StepFailed
 from harness.executors.kube import api, credentials, executor, kubeconfig
@@ -165,19 +164,6 @@ def test_service_account_token_is_renewed_in_cluster(setup: Setup, monkeypatch: 
     client = api.ApiServerClient(api.connect(None, api.IN_CLUSTER), patience=0.0)
     setup.write("token", setup.token("pod"))
     assert setup.run_exec(client).ok
-
-
-def test_connection_settings_can_be_reused_by_plain_kubernetes_client_and_new_connection(setup: Setup) -> None:
-    store_in_kubeconfig(setup, setup.token("alice"))
-    connection = api.connect(None, CONTEXT)
-    assert client.VersionApi(client.ApiClient(connection.settings)).get_code().major == "1"
-    assert setup.run_exec(api.ApiServerClient(api.ClusterConnection(*connection[:4]))).ok
-
-
-def test_connection_settings_omit_credential_if_context_impersonates_user(setup: Setup) -> None:
-    setup.user["as"] = "viewer"
-    store_in_kubeconfig(setup, setup.token("administrator"))
-    assert api.connect(None, CONTEXT).settings.auth_settings() == {}
 
 
 def test_apply_survives_token_rotation_and_records_no_credential(

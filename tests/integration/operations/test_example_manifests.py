@@ -16,10 +16,9 @@ from harness.addons.lab.server.rbac import RequestAttributes
 from harness.errors import ExitCode
 from harness.executors.kube import kubeconfig, list_cache, ovsdb_commands, pod_exec
 from harness.executors.kube.api import ApiRequestError
-from harness.operations.unattended import FINAL_EXIT_CODES
 from tests.support import in_cluster
 from tests.support.cli import ovnswap
-from tests.support.in_cluster import FILES, NAMESPACE, VARIABLES, Grant
+from tests.support.in_cluster import FILES, FINAL_EXIT_CODES, NAMESPACE, VARIABLES, Grant
 from tests.support.operations.backend_adapter import METHOD, LabApi
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT

@@ -20,9 +20,9 @@ from harness.executors.kube import lease
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations import execution, own_node, settings
-from harness.operations.unattended import FINAL_EXIT_CODES
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.cli import error_of, ovnswap
+from tests.support.in_cluster import FINAL_EXIT_CODES
 from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 from tests.support.operations.operators import LEASE, Operators

@@ -27,6 +27,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]
 OLD_NODE = "kube-ovn-control-plane3"
 
 
+def run_mutant(item: tuple[runs.MutantClusters, str]) -> MutantResult:
+    """Run a mutant's test cases until one detects it. ``item`` holds the test clusters and the mutation."""
+    result = runs.run_first_pass(item)
+    return runs.run_remaining_cases((item[0], result)) if result.outcome in (SURVIVED, EQUIVALENT) else result
+
+
 def test_mutant_is_not_killed_without_running_unless_it_has_lint_error() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     for mutation in ("drop Backup(nb)", "drop SetMinReadySeconds(ovn-central, 30)"):
@@ -57,7 +63,7 @@ def test_fault_injection_kills_mutants_that_lint_misses(mutant: str, how: str, b
     (subject,) = built_in_subjects("guarded:remove")
     where = clusters.mutant_clusters(subject)
     assert mutant in mutations.list_mutations(where[0].plan, where[0].view)
-    result = runs.run_mutant((where, mutant))
+    result = run_mutant((where, mutant))
     assert result.outcome == how
     assert re.match(by, result.reason), result.reason
 
@@ -144,7 +150,7 @@ def test_mutant_counts_as_killed_only_if_failure_reproduces_with_other_seeds(
 
     monkeypatch.setattr(runs, "evaluate_mutant_run", evaluate)
     monkeypatch.setattr(runs.single_run, "run", fake_run)
-    result = runs.run_mutant(((default_cluster,), mutant))
+    result = run_mutant(((default_cluster,), mutant))
     assert result.outcome == how
     assert result.runs == (2 if how == RUN else len(list(clusters.generate_mutant_cases(default_cluster, mutant))))
 

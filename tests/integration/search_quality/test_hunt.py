@@ -12,10 +12,10 @@ from harness.addons.model_checker.checker import GATED, OVSDB, Certificate, Viol
 from harness.addons.model_checker.model import Bounds, Property
 from harness.cluster import Database
 from harness.invariants.validity import property_id_for_error
-from harness.rehearsal import determinism
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.search.shrink import ShrinkResult
 from harness.tape import ScheduleSource
+from tests.support.simulation import compute_run_digests
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
@@ -55,9 +55,7 @@ def test_failure_shrinks_to_two_faults_with_default_schedule(minimized: ShrinkRe
     first, second = minimized.case.hits
     assert (first.node, second.position) == (FIRST, Position.ELECTED)
     assert minimized.case.source == ScheduleSource()
-    assert determinism.compute_run_digests([minimized.case]) == [minimized.summary.digest], (
-        "another process ran it differently"
-    )
+    assert compute_run_digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"
 
 
 def test_search_finds_no_failure_in_guarded_procedure() -> None:

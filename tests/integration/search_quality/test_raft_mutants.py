@@ -15,13 +15,14 @@ from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
-from harness.rehearsal import determinism, single_run
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import violated_invariants
 from harness.tape import ScheduleSource
 from tests.support.fake_raft import mutants
+from tests.support.simulation import compute_run_digests
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
@@ -103,4 +104,4 @@ def test_failing_case_passes_without_mutant() -> None:
     assert result is not None
     unmutated = single_run.run(result.case)
     assert not unmutated.has_failed
-    assert determinism.compute_run_digests([result.case]) == [unmutated.digest] != [result.digest]
+    assert compute_run_digests([result.case]) == [unmutated.digest] != [result.digest]

@@ -10,10 +10,11 @@ from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
-from harness.rehearsal import determinism, single_run
+from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.tape import ScheduleSource
+from tests.support.simulation import compute_run_digests
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled("searches", 6)]
 
@@ -43,6 +44,4 @@ def test_shrinking_removes_all_faults_that_mutant_does_not_need_to_fail(mutation
     assert minimized.is_complete
     assert (minimized.case.hits, minimized.case.source, minimized.case.spec.spares) == ((), ScheduleSource(), 0)
     assert minimized.runs <= MAX_SHRINK_RUNS[mutation]
-    assert determinism.compute_run_digests([minimized.case]) == [minimized.summary.digest], (
-        "another process ran it differently"
-    )
+    assert compute_run_digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"

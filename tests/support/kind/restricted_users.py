@@ -63,7 +63,7 @@ class Users:
 
         self._kubeconfig = kubeconfig
         self._context = context
-        self._client = client.ApiClient(connect(kubeconfig, context).settings)
+        self._client = ApiServerClient(connect(kubeconfig, context)).client()
         self._core = client.CoreV1Api(self._client)
         self._rbac = client.RbacAuthorizationV1Api(self._client)
         self._made: list[tuple[str, str]] = []

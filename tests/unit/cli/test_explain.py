@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from harness.cli.commands.explain import explanations, find_explanation, format_explanation, other_explanations
+from harness.cli.commands.explain import explanations, find_meanings, format_explanation, other_explanations
 from harness.errors import BadInput
 from harness.procedures.diagnosis import CATALOGUE
 from harness.procedures.safety_rules import RULES, NotEnforced, Route
@@ -57,7 +57,7 @@ def test_explain_suggests_closest_id_for_typo() -> None:
     assert result.exit_code == 2
     assert "-> ovnswap explain second-cluster" in error_message(result)
     with pytest.raises(BadInput, match="-> run ovnswap explain without an ID"):
-        find_explanation("nothing")
+        find_meanings("nothing")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_explain_prints_arguments_and_safety_rules_of_step() -> None:
 
 def test_explain_prints_enforcement_of_safety_rule_on_every_route() -> None:
     for rule in RULES:
-        lines = format_explanation(find_explanation(rule.id))
+        lines = format_explanation(find_meanings(rule.id)[0])
         for route in Route:
             how = rule.get_enforcement(route)
             expected = f"Not enforced {how.reason}" if isinstance(how, NotEnforced) else how
@@ -109,7 +109,7 @@ def test_explain_prints_enforcement_of_safety_rule_on_every_route() -> None:
 
 @pytest.mark.parametrize(("name", "outcomes"), [("S1", ["unsafe"]), ("P5", ["unsafe", "stuck"]), ("L1", ["stuck"])])
 def test_explain_prints_outcome_of_property(name: str, outcomes: list[str]) -> None:
-    assert re.findall("unsafe|stuck", find_explanation(name).details) == outcomes
+    assert re.findall("unsafe|stuck", find_meanings(name)[0].details) == outcomes
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def test_every_section_of_details_is_listed_and_printed_completely() -> None:
     assert sorted(listed) == sorted(load_details())
     for name, text in load_details().items():
         without_table_headings = re.sub(r"(?m)^\|.*\n\|-.*\n", "", text)
-        assert contains_in_order(format_explanation(find_explanation(name)), without_table_headings), name
+        assert contains_in_order(format_explanation(find_meanings(name)[0]), without_table_headings), name
         assert not re.search(r"\]\(|\*\*", text), f"a terminal cannot show the links or the bold text of {name}"
 
 

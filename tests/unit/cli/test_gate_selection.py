@@ -137,11 +137,11 @@ def test_table_of_python_procedure_is_accepted(key: str) -> None:
 
 
 def test_project_in_subdirectory_must_be_gated_from_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Released copies of ci/gate.sh run only in the root of the repository, so they get a warning instead."""
+    """Without ``--base-directory``, the command only lists procedures, so it prints a warning instead."""
     (tmp_path / ".git").mkdir()
     monkeypatch.chdir(tmp_path)
     error = error_of(run_selection("clone/runbooks/main.sh", root="clone/runbooks"), BadInput)
     assert "clone/ovnswap.toml" in error.seen
-    released = ovnswap("gate", "--list-affected", "clone/runbooks", "clone/runbooks/main.sh")
-    assert (released.exit_code, released.stdout.split()) == (ExitCode.OK, ["clone/runbooks/main.sh"])
-    assert error.seen in released.stderr
+    listed = ovnswap("gate", "--list-affected", "clone/runbooks", "clone/runbooks/main.sh")
+    assert (listed.exit_code, listed.stdout.split()) == (ExitCode.OK, ["clone/runbooks/main.sh"])
+    assert error.seen in listed.stderr

@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from harness.addons.gate.report import track_record
-from harness.addons.gate.report.track_record import HAZARD_NUMBERS, HAZARDS_WITHOUT_FAILING_RUN
+from harness.addons.gate.report.track_record import HAZARD_NUMBERS, TEMPLATE
 from harness.rehearsal import corpus
 from tests.support.paths import ROOT
 
 ENTRIES = corpus.load(ROOT / "scenarios" / "corpus")
+
+
+HAZARDS_WITHOUT_FAILING_RUN = {int(number): reason for number, reason in re.findall(r"(?m)^- (\d+): (.*)\.$", TEMPLATE)}
+"""The known hazards that make no rehearsal fail, as a map from the hazard's number to the reason.
+
+Other tests cover these hazards.
+"""
 
 
 @pytest.mark.parametrize("number", HAZARD_NUMBERS)
@@ -31,5 +40,5 @@ def test_hazard_row_lists_its_lint_rules() -> None:
     assert "`FILES-OTHER`" in track_record.rules_for_hazard(4), "hazards 3 to 6"
     found = {number for number in HAZARD_NUMBERS if track_record.rules_for_hazard(number)}
     assert len(found) > 20
-    row = next(line for line in track_record.page(ENTRIES, {}).splitlines() if line.startswith("| 1 |"))
+    row = next(line for line in track_record.page(ENTRIES).splitlines() if line.startswith("| 1 |"))
     assert "`ONE-DATABASE`" in row

@@ -14,7 +14,7 @@ import pytest
 
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.runbooks.command_table import COMMAND_FORMS
-from harness.cli.commands.explain import find_explanation
+from harness.cli.commands.explain import find_meanings
 from harness.invariants import CATALOGUE, Grade
 from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
 from harness.procedures.safety_rules import RULES, NotEnforced, Route
@@ -102,7 +102,7 @@ def summarize_id(name: str) -> str:
     anchor = to_anchor(name)
     if name in list_headings(LINT_RULES.read_text("utf-8")):
         return f"special cases of the [lint rule](../addons/runbooks/lint/rules.md#{anchor})"
-    title = find_explanation(name).title
+    title = find_meanings(name)[0].title
     if name in list_headings(FINDINGS.read_text("utf-8")):
         return f"{title} ([cause and remediation](../procedures/diagnosis/explanations.md#{anchor}))"
     return title

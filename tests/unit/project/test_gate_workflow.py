@@ -280,7 +280,6 @@ def test_script_fails_with_annotations_summary_and_reports_for_regressed_runbook
 
 
 RECORDING_GATE = """#!/bin/sh
-[ "$2" != --list-cluster-files ] || exit 0
 [ "$2" != --list-affected ] || exec printf 'runbooks.ours:%s\\n' remove add replace
 echo "$*"
 """

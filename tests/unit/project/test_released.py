@@ -1,4 +1,4 @@
-"""Check that released commands, options, JSON keys and saved plans keep working.
+"""Check that released JSON keys and saved plans keep working.
 
 The releases themselves wrote the fixtures in ``tests/data/released``. Do not edit or remove them.
 """
@@ -10,34 +10,20 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-import click
 import pytest
 
-from harness.cli.app import cli
 from harness.errors import ExitCode
 from harness.procedures.plan import load
 from harness.procedures.steps import SetEnv
 from harness.procedures.steps.base import identify_step
 from tests.support.cli import OLD_NODE, SIM, ovnswap
 from tests.support.paths import RELEASE_RECORDS_DIR
-from tests.support.released_files import RELEASED_DIR, read_options
+from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import RELEASES
 
 NAMES = json.loads((RELEASE_RECORDS_DIR / "names.json").read_text(encoding="utf-8"))
-OPTIONS = read_options()
 PLANS = sorted((RELEASED_DIR / "plans").glob("*.json"))
 SPARE = "kube-ovn-control-plane4"
-
-
-def command(path: str) -> click.Command:
-    """Return the subcommand at ``path``, such as ``plan remove``."""
-    current: click.Command = cli
-    for name in path.split():
-        assert isinstance(current, click.Group)
-        subcommand = current.get_command(click.Context(current), name)
-        assert subcommand is not None, f"ovnswap {path} was removed"
-        current = subcommand
-    return current
 
 
 def keys(data: Any, path: str = "") -> Iterator[str]:
@@ -54,12 +40,6 @@ def keys(data: Any, path: str = "") -> Iterator[str]:
 def test_each_release_has_archive_and_version() -> None:
     readme = (RELEASE_RECORDS_DIR / "README.md").read_text(encoding="utf-8")
     assert [commit for commit in RELEASES if not (RELEASED_DIR / commit).is_dir() or f"`{commit}`" not in readme] == []
-
-
-@pytest.mark.parametrize("path", OPTIONS)
-def test_command_keeps_released_options(path: str) -> None:
-    options = {name for parameter in command(path).params for name in (*parameter.opts, *parameter.secondary_opts)}
-    assert set(OPTIONS[path]) <= options
 
 
 @pytest.mark.parametrize(

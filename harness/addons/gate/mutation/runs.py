@@ -79,12 +79,6 @@ ClusterCase = tuple[MutantCluster, Case]
 """A cluster and a test case for it. The mutation is not yet applied to the case."""
 
 
-def run_mutant(item: tuple[MutantClusters, str]) -> MutantResult:
-    """Run a mutant's test cases until one detects it. ``item`` holds the test clusters and the mutation."""
-    result = run_first_pass(item)
-    return run_remaining_cases((item[0], result)) if result.outcome in (SURVIVED, EQUIVALENT) else result
-
-
 def run_first_pass(item: tuple[MutantClusters, str]) -> MutantResult:
     """Run a mutant on only the first few test cases of each cluster, which detect most mutants.
 

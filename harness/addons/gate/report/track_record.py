@@ -16,19 +16,14 @@ HAZARD_NUMBERS = range(1, 39)
 FAILING_OUTCOMES = {"stuck", "unsafe"}
 
 TEMPLATE = resources.files(__package__).joinpath("track_record.md").read_text("utf-8")
-HAZARDS_WITHOUT_FAILING_RUN = {int(number): reason for number, reason in re.findall(r"(?m)^- (\d+): (.*)\.$", TEMPLATE)}
-"""The known hazards that make no rehearsal fail, as a map from the hazard's number to the reason.
-
-Other tests cover these hazards.
-"""
 
 _ISSUE_PATTERN = re.compile(r"(?P<repository>[\w.-]+/[\w.-]+)#(?P<number>\d+)")
 _COMMIT_PATTERN = re.compile(r"ovs (?P<commit>[0-9a-f]{9})")
 _HAZARD_PATTERN = re.compile(r"hazard (?P<number>\d+)")
 
 
-def page(entries: Sequence[CorpusEntry], reproduced: object = None) -> str:
-    """Return the document as Markdown. ``reproduced`` is ignored, and exists for backward compatibility."""
+def page(entries: Sequence[CorpusEntry]) -> str:
+    """Return the document as Markdown."""
     replayable = [entry for entry in entries if entry.replays]
     replayable.sort(key=lambda entry: (min(hazard_numbers(entry), default=len(HAZARD_NUMBERS) + 1), entry.name))
     rows, not_survived = [], []

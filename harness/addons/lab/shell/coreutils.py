@@ -82,37 +82,6 @@ _ISO_DATE_FORMATS = {
 }
 
 
-def split_options(argv: list[str], valued: str = "", plain: str | None = None) -> tuple[dict[str, str], list[str]]:
-    """Split arguments into options, keyed by letter or long name, and positional arguments.
-
-    ``valued`` lists the letters that take a value. The values of a repeated option are joined with newlines. If
-    ``plain`` is given, raise :class:`Unknown` for any option that is in neither ``valued`` nor ``plain``.
-
-    The lab's programs use :func:`parse_options` instead, which declines unknown options by default.
-    """
-    options: dict[str, str] = {}
-    rest: list[str] = []
-    remaining = iter(argv)
-    for word in remaining:
-        if word == "--":
-            rest += remaining
-        elif word.startswith("--"):
-            name, _, value = word[2:].partition("=")
-            options[name] = value
-        elif word.startswith("-") and len(word) > 1:
-            for offset, letter in enumerate(word[1:], start=2):
-                if letter in valued:
-                    before = f"{options[letter]}\n" if letter in options else ""
-                    options[letter] = before + (word[offset:] or next(remaining, ""))
-                    break
-                options[letter] = ""
-        else:
-            rest.append(word)
-    if plain is not None and {*options} - {*valued, *plain}:
-        raise Unknown(f"{' '.join(argv)}: options not supported by the lab")
-    return options, rest
-
-
 def standard_programs(sleep: Sleep, host: str, date: Callable[[], str]) -> dict[str, ShellProgram]:
     """Return the standard programs of a container on the node ``host``, by name."""
 

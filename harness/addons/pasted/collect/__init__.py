@@ -18,7 +18,7 @@ from importlib import resources
 from harness.addons.pasted._collections import HEADER_START, unwrap
 from harness.addons.pasted._node_output import update_checksums
 from harness.errors import BadInput
-from harness.util.terminal_text import decode_lenient, plain  # noqa: F401  # plain is a released name.
+from harness.util.terminal_text import decode_lenient
 
 VERSION = 1
 """The file format version. Every version must stay readable, because users keep these files."""

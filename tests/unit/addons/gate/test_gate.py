@@ -14,6 +14,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.gate import comparison
+from harness.addons.gate._exemptions import find_single_fault_exemption
 from harness.addons.gate.cluster_matrix import (
     FIRST,
     FOLLOWER,
@@ -25,7 +26,6 @@ from harness.addons.gate.cluster_matrix import (
     find_target_node,
 )
 from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
 from harness.addons.gate.report.junit import format_junit
 from harness.addons.gate.report.page import gate_page
@@ -42,6 +42,7 @@ from harness.cluster import DATABASES, Versions
 from harness.errors import BadInput
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.control_run import Controls
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
@@ -362,7 +363,7 @@ def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> No
         case = replace(subject.case(variant), hits=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),))
         stuck = replace(single_run.run(case), verdict=Verdict.STUCK, reasons=(stale_member,))
         (failure,) = group_failures([("faults", variant, stuck)])
-        assert bool(find_exemption(failure, "remove")) == is_exempt
+        assert bool(find_single_fault_exemption(failure.shortest_run, "remove", Controls())) == is_exempt
 
 
 def test_misspelled_procedure_name_lists_valid_names() -> None:

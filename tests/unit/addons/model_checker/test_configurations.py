@@ -12,7 +12,7 @@ from itertools import permutations
 
 import pytest
 
-from harness.addons.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore, replay_violation
+from harness.addons.model_checker.checker import GATED, OVSDB, Certificate, Violation, explore
 from harness.addons.model_checker.model import (
     FIRST_LOG,
     SAFETY,
@@ -29,6 +29,21 @@ from tests.support.messages import mentions, numbers_in
 from tests.support.paths import ROOT
 
 COMPLETENESS = (Property.COMPLETENESS, Property.STATE_MACHINE)
+
+
+def replay_violation(violation: Violation) -> Property | None:
+    """Replay a violation's actions without searching, and return the property that the last one violates, or None.
+
+    Raise ValueError if an action is impossible or follows a violation.
+    """
+    model = MembershipModel(violation.rules, violation.bounds, violation.judged)
+    state, broken = model.initial_state(), None
+    for position, action in enumerate(violation.actions):
+        possible = [step for step in model.transitions_from(state) if action.matches(step.move)]
+        if broken is not None or len(possible) != 1:
+            raise ValueError(f"action {position + 1} is not possible in this state: {action.text}")
+        _, state, broken = possible[0]
+    return broken
 
 
 @cache

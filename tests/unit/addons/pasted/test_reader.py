@@ -10,8 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.pasted.legacy_api import view_from_text
-from harness.addons.pasted.reader import KnownCluster
+from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import DATABASES, ClusterView, Database, Fact, PeerConnection, health
 from harness.cluster.raft_status import parse, render
 from harness.errors import BadInput
@@ -44,8 +43,14 @@ def flatten(text: str) -> str:
     return "\n".join(line.strip() for line in text.split("\n") if line.strip()) + "\n"
 
 
-def read_pasted(pods: str = PODS, *statuses: str, **options) -> KnownCluster:
-    return view_from_text(pods, statuses or (NB, SB), **options)
+def read_pasted(
+    pods: str = PODS, *statuses: str, nodes: str | None = None, namespace: str = "kube-system", **options
+) -> KnownCluster:
+    texts = [Text("the pod listing", pods)]
+    texts += [Text(f"status text {position}", text) for position, text in enumerate(statuses or (NB, SB), 1)]
+    if nodes is not None:
+        texts.append(Text("the node listing", nodes))
+    return read_cluster(texts, namespace=namespace, **options)
 
 
 def removal_commands(view: ClusterView) -> list[str]:
@@ -376,8 +381,6 @@ def test_documented_addition_requires_listing_with_new_node() -> None:
 @pytest.mark.parametrize(
     ("text", "pattern"),
     [
-        ("", "node listing.*empty"),
-        ("No resources found\n", "node listing.*'No resources"),
         (NODES.replace("172.18.0.6", "x"), "node listing, line 6"),
         (NODES + NODES.splitlines()[2].replace("Ready", "NotReady") + "\n", "line 7: "),
         (NODES.replace("172.18.0.6", "172.18.0.3"), r"kube-ovn-control-plane\b.*spare.*172\.18\.0\.3"),
@@ -387,6 +390,13 @@ def test_documented_addition_requires_listing_with_new_node() -> None:
 def test_invalid_node_listing_is_rejected(text: str, pattern: str) -> None:
     error = assert_rejected("", nodes=text)
     assert re.search(pattern, f"{error.seen} ({error.why})")
+
+
+@pytest.mark.parametrize(("text", "excerpt"), [("", "empty"), ("No resources found\n", "No resources")])
+def test_node_listing_without_nodes_is_reported_as_unread(text: str, excerpt: str) -> None:
+    (unread,) = read_pasted(nodes=text).unread
+    assert unread.name == "the node listing"
+    assert excerpt in unread.text
 
 
 @given(st.randoms(use_true_random=False))
@@ -484,7 +494,7 @@ def test_status_of_both_databases_is_required() -> None:
     assert "cluster/status OVN_Southbound" in assert_rejected("sb", PODS, NB).todo
     assert "cluster/status OVN_Northbound" in assert_rejected("nb", PODS, SB).todo
     with pytest.raises(BadInput, match="cluster/status OVN_Northbound"):
-        view_from_text(PODS, [])
+        read_cluster([Text("the pod listing", PODS)])
 
 
 def test_status_of_unrelated_database_is_rejected() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
 from harness.addons.runbooks.formats import markdown
-from harness.addons.runbooks.reader import trace_parts
+from tests.support.runbook_samples import trace_parts
 
 KICK = "kubectl ko sb kick 7c1e"
 IN_POD = "ovs-appctl -t /run/ovn/ovnsb_db.ctl cluster/kick OVN_Southbound 7c1e"

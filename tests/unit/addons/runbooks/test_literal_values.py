@@ -9,9 +9,9 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
+from harness.addons.gate._exemptions import find_single_fault_exemption
 from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.excuses import find_exemption
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
 from harness.addons.gate.script_stages import gate_runbook
 from harness.addons.gate.stages import partition_clusters
@@ -166,7 +166,9 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
         assert run.verdict is Verdict.STUCK
         assert all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
     (failure,) = group_failures([("faults", shape, stuck)])
-    only_for_repair = find_exemption(failure, "repair", NoControls()) != find_exemption(failure, "add", NoControls())
+    only_for_repair = find_single_fault_exemption(
+        failure.shortest_run, "repair", NoControls()
+    ) != find_single_fault_exemption(failure.shortest_run, "add", NoControls())
     assert only_for_repair == is_exempt
 
 
@@ -178,9 +180,9 @@ def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) ->
     shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
     run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),), pace=60.0))
     (failure,) = group_failures([("faults", shape, run)])
-    assert find_exemption(failure, "add", NoControls())
+    assert find_single_fault_exemption(failure.shortest_run, "add", NoControls())
     (false_success,) = group_failures([("faults", shape, replace(run, ends=("done",)))])
-    assert not find_exemption(false_success, "add", NoControls())
+    assert not find_single_fault_exemption(false_success.shortest_run, "add", NoControls())
 
 
 def test_gate_skips_repair_on_versions_where_kick_deletes_database() -> None:

@@ -11,8 +11,8 @@ from harness.addons.runbooks import reader
 from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
 from harness.addons.runbooks.formats import markdown
 from harness.addons.runbooks.lint import lint
-from harness.addons.runbooks.reader import trace_parts
 from harness.procedures import steps
+from tests.support.runbook_samples import trace_parts
 
 REMOVE_PLAYBOOK = """\
 ---

@@ -10,7 +10,6 @@ from harness.addons.runbooks import reader
 from harness.addons.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
 from harness.addons.runbooks.formats.source_file import SourceCommand
 from harness.addons.runbooks.lint import lint
-from harness.addons.runbooks.reader import trace_parts
 from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
 from harness.procedures import documented, steps
@@ -19,7 +18,7 @@ from harness.util.quoting import restrict_to_node
 from tests.support.documented_runbooks import PAGES, build_page
 from tests.support.messages import mentions
 from tests.support.paths import RUNBOOKS_DIR
-from tests.support.runbook_samples import SCRIPT, A, B, C, D, plans
+from tests.support.runbook_samples import SCRIPT, A, B, C, D, plans, trace_parts
 from tests.support.views import healthy
 
 

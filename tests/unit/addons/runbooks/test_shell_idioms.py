@@ -9,9 +9,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
 from harness.addons.runbooks.formats.source_file import SourceCommand
-from harness.addons.runbooks.reader import trace_parts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from tests.support.runbook_samples import trace_parts
 
 
 @pytest.mark.parametrize(

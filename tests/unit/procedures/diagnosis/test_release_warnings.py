@@ -12,6 +12,9 @@ from harness.procedures.remedies import diagnose
 from tests.support.paths import ROOT
 from tests.support.views import Cluster, healthy
 
+KIND_KUBERNETES = {"v0.33.0": (1, 37)}
+"""The Kubernetes release of kind's default node image (pkg/apis/config/defaults/image.go), by version of kind."""
+
 
 def list_warnings(cluster: Cluster) -> list[str]:
     """Return the VERSION warnings, which must be the same in the status and in a plan."""
@@ -51,7 +54,7 @@ def test_examined_releases_cause_no_warning(release: str) -> None:
 
 
 def test_default_clusters_run_examined_kubernetes() -> None:
-    assert max(TODAY.kubernetes, _download.DEFAULT_KUBERNETES[_download.VERSION]) <= kube_ovn_releases.NEWEST_KUBERNETES
+    assert max(TODAY.kubernetes, KIND_KUBERNETES[_download.VERSION]) <= kube_ovn_releases.NEWEST_KUBERNETES
 
 
 def test_manual_names_newest_examined_releases() -> None:
