@@ -14,7 +14,7 @@ from typing import Any
 from harness import executors
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.executor import LabExecutor, LabResources, find_optional_method, list_leftovers
+from harness.executor import LabExecutor
 from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported
 from harness.rehearsal.lab_setup import in_initial_state
 from harness.report.scenario_runs import current_log
@@ -98,9 +98,8 @@ class Lab:
         finally:
             executor.close()
             if self._keep:
-                where = find_optional_method(executor, LabResources.where)
-                self.kept.append(str(executor if where is None else where()))
-            elif leftovers := list_leftovers(executor):
+                self.kept.append(str(executor.where() or executor))
+            elif leftovers := executor.leftovers():
                 raise AssertionError(f"the {self.backend} backend failed to clean up: {', '.join(leftovers)}")
 
     def close(self) -> None:

@@ -7,7 +7,7 @@ import pytest
 from harness.cluster import Database, health
 from harness.cluster.client_history import Client
 from harness.cluster.faults import LINKS_LATE, STARTS_LATE, SYNCS_LATE, Fault, FaultKind, FaultPlan, TimedFault
-from harness.executor import LabExecutor, check_member_file
+from harness.executor import LabExecutor
 from scenarios import support
 
 pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
@@ -333,7 +333,7 @@ def test_member_recovers_from_gap_in_its_log_file(three: LabExecutor) -> None:
     """A full disk leaves a gap in a follower's log file, so the start script re-creates the file after a restart."""
     node = find_follower(three)
     sid = read_server_id(three, node)
-    assert check_member_file(three, Database.NB, node) == ""
+    assert three.file_damage(Database.NB, node) == ""
     assert three.inject(Fault(FaultKind.DISK_FULL, (node,)))
     client = start_writing(three, 3)
     assert three.inject(Fault(FaultKind.MEND, (node,)))
@@ -341,7 +341,7 @@ def test_member_recovers_from_gap_in_its_log_file(three: LabExecutor) -> None:
     three.wait(
         lambda: len(client.history().acknowledged(Database.NB)) > writes_before + 3, TIMEOUT, "writes after the gap"
     )
-    three.wait(lambda: "skips past" in str(check_member_file(three, Database.NB, node)), TIMEOUT, "the gap in the file")
+    three.wait(lambda: "skips past" in str(three.file_damage(Database.NB, node)), TIMEOUT, "the gap in the file")
     assert three.inject(Fault(FaultKind.CRASH, (node,)))
     support.wait_until_healthy(three)
     assert read_server_id(three, node) == sid

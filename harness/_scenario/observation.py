@@ -23,7 +23,7 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.client_history import Client, History
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput, OvnswapError, WaitTimeout
-from harness.executor import Capability, EventLog, LabExecutor, find_optional_method
+from harness.executor import Capability, LabExecutor
 from harness.executors.call_reports import is_observed
 from harness.invariants import Invariant
 from harness.procedures.plan import Plan
@@ -218,8 +218,7 @@ def _explain_error(session: ScenarioExecutor, error: Exception, *, is_own_code: 
 
 
 def _read_lab_events(session: ScenarioExecutor) -> tuple[tuple[float, str], ...]:
-    read = find_optional_method(session.inner, EventLog.told)
-    return tuple(event for event in read() if event[0] >= session.trace.started) if read is not None else ()
+    return tuple(event for event in session.told() if event[0] >= session.trace.started)
 
 
 def _record_metrics(session: ScenarioExecutor, conditions: RunConditions, history: History) -> None:

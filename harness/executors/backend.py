@@ -21,6 +21,12 @@ RETRY_DELAY = 1.0
 """The delay between retries of an API request, in seconds."""
 
 
+def strip_tool_output(text: str) -> str:
+    """Return a tool's output without the final newline and without the line that ovs-appctl appends to an error."""
+    lines = text.rstrip("\n").split("\n")
+    return "\n".join(lines[:-1] if len(lines) > 1 and lines[-1].endswith("server returned an error") else lines)
+
+
 class ApiRequestError(Exception):
     """A failed request to the API server.
 

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from operator import is_
+from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from harness.cluster import (
     CENTRAL,
+    DATABASES,
     ClusterView,
     Database,
     Node,
@@ -29,6 +31,7 @@ from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
 from harness.cluster.runs.commands import CommandRunner
+from harness.cluster.runs.pod_stops import PodStop
 from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
@@ -330,7 +333,6 @@ class ClusterExecutor(Backend, ABC):
 
     def __init__(self) -> None:
         self.command_runner: CommandRunner | None = None
-        """The runner for command steps. A real cluster has none until the operator has consented to the commands."""
         self._patcher = ObjectPatcher(self, self.installation.namespace)
         self._parse_cache: dict[str, tuple[tuple[object, ...], list[tuple[Object, Any]]]] = {}
 
@@ -354,6 +356,9 @@ class ClusterExecutor(Backend, ABC):
     # -- observe --------------------------------------------------------------------------------------------------
 
     def identity(self) -> str:
+        return ""
+
+    def last_file_check_error(self, database: Database, node: str) -> str:
         return ""
 
     def view(self) -> ClusterView:
@@ -567,6 +572,47 @@ class ClusterExecutor(Backend, ABC):
             # A rollout may have replaced the pod since it was listed.
             self._patcher.delete("Pod", name, missing_ok=True)
         return names
+
+    # -- lab evidence that only some backends have ----------------------------------------------------------------
+    # A monitored session also reads these on a real cluster.
+
+    def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:
+        return {}
+
+    def told(self) -> Sequence[tuple[float, str]]:
+        return ()
+
+    def pod_stops(self) -> Sequence[PodStop] | None:
+        return None
+
+    def where(self) -> Path | None:
+        return None
+
+    def leftovers(self) -> Sequence[str]:
+        return ()
+
+    # -- lab operations whose callers must check a capability first -----------------------------------------------
+
+    def stop_machine(self, node: str) -> None:
+        raise NotImplementedError
+
+    def readdress(self, node: str, address: str) -> None:
+        raise NotImplementedError
+
+    def convert_file(self, database: Database, node: str) -> Reply:
+        raise NotImplementedError
+
+    def use_converted(self, database: Database, node: str) -> Reply:
+        raise NotImplementedError
+
+    def choose_leader(self, node: str, databases: tuple[Database, ...] = DATABASES) -> None:
+        raise NotImplementedError
+
+    def retry_write(self, node: str) -> None:
+        raise NotImplementedError
+
+    def copies(self, database: Database) -> Iterable[frozenset[str]]:
+        raise NotImplementedError
 
 
 def _build_hold_patch(item: Object) -> Object | None:

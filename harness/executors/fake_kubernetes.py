@@ -159,7 +159,6 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         return tuple([self.query_server(database, node) for node in nodes for database in DATABASES])
 
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
-        """See :class:`harness.executor.ClientPorts`."""
         errors = {node.address: self.kube.find_kubelet_error(node.name) for node in nodes}
         probes = []
         for source, target in product(nodes, nodes):

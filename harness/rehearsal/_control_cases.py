@@ -68,7 +68,7 @@ class _RecreatePod(Step):
         if (pod := view.central_pod(self.node)) is not None:
             executor.delete_pod(pod.name)
         executor.sleep(_RESTART_SECONDS)
-        place_leaders(cast(LabExecutor, executor), dict.fromkeys(DATABASES, self.leader))
+        place_leaders(cast(LabExecutor, executor), dict.fromkeys(DATABASES, self.leader), only_transfers=True)
         executor.sleep(_SETTLE_SECONDS)
 
 

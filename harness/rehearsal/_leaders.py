@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.executor import InitialFaults, LabExecutor, find_optional_method
+from harness.executor import Capability, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 
 _MAX_TRANSFERS = 8
@@ -18,12 +18,13 @@ def find_leaders(view: ClusterView) -> dict[Database, str]:
     return {database: pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
 
 
-def place_leaders(lab: LabExecutor, desired: Mapping[Database, str]) -> bool:
+def place_leaders(lab: LabExecutor, desired: Mapping[Database, str], *, only_transfers: bool = False) -> bool:
     """Transfer leadership until the ``desired`` nodes lead, and return whether they do.
 
-    This can fail on real servers, where OVSDB chooses the new leader.
+    This can fail on real servers, where OVSDB chooses the new leader. ``only_transfers`` gives the simulator the same
+    limitation.
     """
-    choose_leader = find_optional_method(lab, InitialFaults.choose_leader)
+    can_choose_leader = Capability.SIMULATED_SERVERS in lab.capabilities and not only_transfers
     for _ in range(_MAX_TRANSFERS):
         current = find_leaders(lab.view())
         if current == desired:
@@ -31,8 +32,8 @@ def place_leaders(lab: LabExecutor, desired: Mapping[Database, str]) -> bool:
         for database, leader in current.items():
             if leader == desired[database]:
                 continue
-            if choose_leader is not None:
-                choose_leader(desired[database], (database,))
+            if can_choose_leader:
+                lab.choose_leader(desired[database], (database,))
             else:
                 transfer_for_setup(lab, database, leader)
         lab.sleep(lab.timing.poll)

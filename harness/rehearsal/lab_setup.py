@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import cast
 
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.executor import LabExecutor, NodeCommands, WaitTimeout
+from harness.executor import LabExecutor, WaitTimeout
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
@@ -112,7 +111,7 @@ def _take_down(lab: LabExecutor, nodes: tuple[str, ...], deleted: tuple[str, ...
     lab.wait(is_noticed, SETTLE_TIMEOUT, f"{', '.join(nodes)} to be NotReady")
     for node in nodes:
         if node in deleted:
-            cast(NodeCommands, lab).delete_node(node)
+            lab.delete_node(node)
     lab.sleep(REACTION_DELAY)
 
     def are_responding() -> bool:

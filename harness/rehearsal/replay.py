@@ -13,7 +13,7 @@ from enum import Enum, auto
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import History
-from harness.cluster.runs.pod_stops import PodStop, StopReason, read_pod_stops
+from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun, RunSummary
@@ -60,7 +60,7 @@ def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None =
         run.execute()
         summary = run.summary(cpu_start, tell=True)
         assert run.history is not None, "a finished run has a write history"
-        return add_impact_events(summary, run.history, read_pod_stops(lab) or (), unlisted_periods=unlisted_log.periods)
+        return add_impact_events(summary, run.history, lab.pod_stops() or (), unlisted_periods=unlisted_log.periods)
 
 
 def add_impact_events(

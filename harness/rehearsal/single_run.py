@@ -24,7 +24,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
-from harness.executor import EventLog, LabExecutor, WaitTimeout, find_optional_method
+from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import Violation
 from harness.invariants.liveness import Converged, describe_blocked_ports, describe_missing_writes
 from harness.procedures import mutations
@@ -619,12 +619,7 @@ class RehearsalRun:
         return hashlib.sha256(json.dumps([self._tape.taken, self._event_log(), writes]).encode()).hexdigest()[:16]
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
-        lab_events = find_optional_method(self._lab, EventLog.told)
-        return tuple(
-            sorted(
-                [*self._timeline.events, *(lab_events() if lab_events is not None else ())], key=lambda event: event[0]
-            )
-        )
+        return tuple(sorted([*self._timeline.events, *self._lab.told()], key=lambda event: event[0]))
 
 
 def _is_permanent(planned: PlannedFault) -> bool:

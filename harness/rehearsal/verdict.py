@@ -14,7 +14,7 @@ from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
 from harness.errors import BadInput, NothingToDo
-from harness.executor import FileContents, LabExecutor, WaitTimeout, find_optional_method
+from harness.executor import Capability, LabExecutor, WaitTimeout
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
 from harness.invariants.damage import rate_damage
 from harness.invariants.write_outage import WriteOutage
@@ -135,9 +135,9 @@ class Oracle:
         )
         is_repair = case.wanted.verb == PlanVerb.REPAIR and view.node(case.wanted.node) is not None
         self.context.record_initial_state(view, lab.files(case.wanted.node) if is_repair else None)
-        self.context.set_aside = find_optional_method(lab, FileContents.rows_aside)
+        self.context.set_aside = lab.rows_aside
         self.context.last_copies = last_copies(lab, view)
-        self.context.copies = find_optional_method(lab, FileContents.copies)
+        self.context.copies = lab.copies if Capability.SIMULATED_SERVERS in lab.capabilities else None
         self.monitor = Monitor(CATALOGUE, self.context)
         self.observer = Observer(lab, self.monitor)
         self._last = self.reason = ""

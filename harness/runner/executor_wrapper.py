@@ -2,35 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
-from harness.cluster import Database, Node
-from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.faults import FaultKind
-from harness.cluster.ovs_restart.counting import SwitchReader, watch_switches
-from harness.cluster.runs.pod_stops import PodStop, read_pod_stops
-from harness.cluster.runs.quorum import QuorumReader, watch_quorum
-from harness.executor import (
-    AgentRemotes,
-    BackupRestores,
-    Capability,
-    ElectionTimers,
-    Executor,
-    LabExecutor,
-    LogCompaction,
-    NodeCommands,
-    PortAccess,
-    Reply,
-    Timing,
-    check_conversion,
-    check_member_file,
-    control_northd,
-    previous_log,
-    probe_client_ports,
-    reconnect_sb_clients,
-    set_env_in_all_containers,
-)
+from harness.cluster.runs.commands import CommandRunner
+from harness.executor import Capability, Executor, LabExecutor, RowAccess, Timing
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -72,7 +49,7 @@ class _SetEnvInAllContainers(ExecutorCall[None]):
         if isinstance(executor, ExecutorWrapper):
             executor.perform(self)
         else:
-            set_env_in_all_containers(executor, *self._assignment)
+            executor.set_env_in_all_containers(*self._assignment)
 
 
 def _intercepted(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[ExecutorWrapper, P], T]:
@@ -108,8 +85,6 @@ class ExecutorWrapper:
         """Apply a mutation to the inner executor. Subclasses override this to intercept mutations."""
         return action.apply_to(self.inner)
 
-    # -- observe ------------------------------------------------------------------------------------------------
-
     @property
     def name(self) -> str:
         return self.inner.name
@@ -122,101 +97,96 @@ class ExecutorWrapper:
     def timing(self) -> Timing:
         return self.inner.timing
 
-    identity = _delegated(Executor.identity)
-    now = _delegated(Executor.now)
-    view = _delegated(Executor.view)
-    status = _delegated(Executor.status)
-    status_text = _delegated(Executor.status_text)
-    configuration = _delegated(Executor.configuration)
-    files = _delegated(Executor.files)
-    rollout_status = _delegated(Executor.rollout_status)
-    backup = _delegated(Executor.backup)
-    query_ports = _delegated(PortAccess.query_ports)
-    list_port_owners = _delegated(PortAccess.list_port_owners)
+    @property
+    def command_runner(self) -> CommandRunner | None:
+        return self.inner.command_runner
 
-    def previous_log(self, pod: str, lines: int) -> Reply:
-        return previous_log(self.inner, pod, lines)
+    @property
+    def faults(self) -> frozenset[FaultKind]:
+        return self.inner.faults
 
-    def file_damage(self, database: Database, node: str) -> str | None:
-        return check_member_file(self.inner, database, node)
-
-    def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
-        return probe_client_ports(self.inner, nodes)
-
-    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
-        return check_conversion(self.inner, database, node, source)
-
-    # -- act ----------------------------------------------------------------------------------------------------
-
-    def control_northd(self, node: str, *commands: str) -> Reply:
-        """Forward the commands without :meth:`perform`, because no property depends on which ovn-northd is active."""
-        return control_northd(self.inner, node, *commands)
-
-    def reconnect_sb_clients(self, node: str) -> Reply:
-        return reconnect_sb_clients(self.inner, node)
+    # -- changes ------------------------------------------------------------------------------------------------
 
     def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
         self.perform(_SetEnvInAllContainers(kind, workload, name, value))
 
     kick = _intercepted(Executor.kick)
     move_leadership = _intercepted(Executor.move_leadership)
-    compact_log = _intercepted(LogCompaction.compact_log)
-    set_election_timer = _intercepted(ElectionTimers.set_election_timer)
-    save_election_timer = _intercepted(ElectionTimers.save_election_timer)
+    compact_log = _intercepted(Executor.compact_log)
+    set_election_timer = _intercepted(Executor.set_election_timer)
+    restore = _intercepted(Executor.restore)
     label_node = _intercepted(Executor.label_node)
+    cordon = _intercepted(Executor.cordon)
+    delete_node = _intercepted(Executor.delete_node)
     annotate_pod = _intercepted(Executor.annotate_pod)
+    delete_pod = _intercepted(Executor.delete_pod)
+    delete_pods = _intercepted(Executor.delete_pods)
     scale = _intercepted(Executor.scale)
     set_env = _intercepted(Executor.set_env)
     patch_rollout = _intercepted(Executor.patch_rollout)
     pause = _intercepted(Executor.pause)
     resume = _intercepted(Executor.resume)
-    delete_pod = _intercepted(Executor.delete_pod)
-    delete_pods = _intercepted(Executor.delete_pods)
-    remove_directory = _intercepted(Executor.remove_directory)
+    restart_rollout = _intercepted(Executor.restart_rollout)
+    save_election_timer = _intercepted(Executor.save_election_timer)
     set_aside = _intercepted(Executor.set_aside)
+    remove_directory = _intercepted(Executor.remove_directory)
+    stage_backup = _intercepted(Executor.stage_backup)
     found_cluster = _intercepted(Executor.found_cluster)
-    restore = _intercepted(Executor.restore)
-    restore_rows = _intercepted(BackupRestores.restore_rows)
-    stage_backup = _intercepted(BackupRestores.stage_backup)
-    delete_ports = _intercepted(PortAccess.delete_ports)
+    reconnect_agents = _intercepted(Executor.reconnect_agents)
     reset_agents = _intercepted(Executor.reset_agents)
-    reconnect_agents = _intercepted(AgentRemotes.reconnect_agents)
     remove_chassis = _intercepted(Executor.remove_chassis)
-    cordon = _intercepted(NodeCommands.cordon)
-    delete_node = _intercepted(NodeCommands.delete_node)
-    stop_machine = _intercepted(NodeCommands.stop_machine)
-    convert_file = _intercepted(NodeCommands.convert_file)
-    use_converted = _intercepted(NodeCommands.use_converted)
-    restart_rollout = _intercepted(NodeCommands.restart_rollout)
+    stop_machine = _intercepted(LabExecutor.stop_machine)
+    convert_file = _intercepted(LabExecutor.convert_file)
+    use_converted = _intercepted(LabExecutor.use_converted)
+    restore_rows = _intercepted(RowAccess.restore_rows)
+    delete_ports = _intercepted(RowAccess.delete_ports)
 
-    # -- time ---------------------------------------------------------------------------------------------------
+    # These changes bypass perform, because no property depends on which ovn-northd is active.
+    control_northd = _delegated(Executor.control_northd)
+    reconnect_sb_clients = _delegated(Executor.reconnect_sb_clients)
 
+    # -- reads and time -----------------------------------------------------------------------------------------
+
+    view = _delegated(Executor.view)
+    status = _delegated(Executor.status)
+    status_text = _delegated(Executor.status_text)
+    rollout_status = _delegated(Executor.rollout_status)
+    previous_log = _delegated(Executor.previous_log)
+    identity = _delegated(Executor.identity)
+    probe_client_ports = _delegated(Executor.probe_client_ports)
+    watch_quorum = _delegated(Executor.watch_quorum)
+    watch_switches = _delegated(Executor.watch_switches)
+    files = _delegated(Executor.files)
+    configuration = _delegated(Executor.configuration)
+    file_damage = _delegated(Executor.file_damage)
+    last_file_check_error = _delegated(Executor.last_file_check_error)
+    check_conversion = _delegated(Executor.check_conversion)
+    backup = _delegated(Executor.backup)
     wait = _delegated(Executor.wait)
     sleep = _delegated(Executor.sleep)
+    now = _delegated(Executor.now)
     close = _delegated(Executor.close)
+    query_ports = _delegated(RowAccess.query_ports)
+    list_port_owners = _delegated(RowAccess.list_port_owners)
 
     # -- lab only -----------------------------------------------------------------------------------------------
 
-    @property
-    def faults(self) -> frozenset[FaultKind]:
-        return self.inner.faults
-
-    def watch_quorum(self) -> QuorumReader | None:
-        return watch_quorum(self.inner)
-
-    def watch_switches(self) -> SwitchReader:
-        return watch_switches(self.inner)
-
-    def pod_stops(self) -> Sequence[PodStop] | None:
-        return read_pod_stops(self.inner)
-
     inject = _delegated(LabExecutor.inject)
     arm = _delegated(LabExecutor.arm)
-    felt = _delegated(LabExecutor.felt)
+    at_next_election = _delegated(LabExecutor.at_next_election)
     fired = _delegated(LabExecutor.fired)
+    felt = _delegated(LabExecutor.felt)
     client = _delegated(LabExecutor.client)
+    rows = _delegated(LabExecutor.rows)
+    rows_aside = _delegated(LabExecutor.rows_aside)
+    check_files = _delegated(LabExecutor.check_files)
     raft_events = _delegated(LabExecutor.raft_events)
     overhear = _delegated(LabExecutor.overhear)
-    at_next_election = _delegated(LabExecutor.at_next_election)
-    check_files = _delegated(LabExecutor.check_files)
-    rows = _delegated(LabExecutor.rows)
+    told = _delegated(LabExecutor.told)
+    pod_stops = _delegated(LabExecutor.pod_stops)
+    readdress = _delegated(LabExecutor.readdress)
+    choose_leader = _delegated(LabExecutor.choose_leader)
+    retry_write = _delegated(LabExecutor.retry_write)
+    copies = _delegated(LabExecutor.copies)
+    where = _delegated(LabExecutor.where)
+    leftovers = _delegated(LabExecutor.leftovers)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.nb_leader import node_ips_of
-from harness.executor import Executor, previous_log
+from harness.executor import Executor
 from harness.util.quoting import clean, word
 
 LOG_LINES = 8
@@ -53,7 +53,7 @@ class RestartWatcher:
         return restarts
 
     def _describe(self, namespace: str, pod: str, event: str) -> Restart:
-        reply = previous_log(self._executor, pod, LOG_LINES)
+        reply = self._executor.previous_log(pod, LOG_LINES)
         if not reply.ok:
             command = f"kubectl logs -n {word(namespace)} {word(pod)} -c {CENTRAL} --previous"
             return Restart(f"{event}; failed to read its log ({clean(reply.text)}), try: {command}", ())

@@ -17,13 +17,10 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
-from harness.cluster.ovs_restart.counting import watch_switches
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.actual_state import with_lab_reports
-from harness.cluster.runs.pod_stops import read_pod_stops
-from harness.cluster.runs.quorum import watch_quorum
 from harness.errors import OvnswapError, Refused, StepFailed
-from harness.executor import Capability, FileContents, LabExecutor, Reply, find_optional_method
+from harness.executor import Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
 from harness.invariants.actions import MUTATING_METHODS, OPERATOR
 from harness.invariants.outages import StopMethod, StopRequest
@@ -138,13 +135,13 @@ class Observer:
         self._reports_faults = Capability.FAULTS in lab.capabilities
         before = lab.fired() if self._reports_faults else ()
         self._forwarded_faults = len(before)  # Skip the faults that were injected before the run.
-        pod_stops = read_pod_stops(lab)
+        pod_stops = lab.pod_stops()
         self._forwarded_pod_stops = len(pod_stops or ())
         self.last: ClusterView | None = None
         self.trace: RunTrace | None = None
         """The record from which a failure can be explained. Set it before the run to enable tracing."""
-        self.read_switch_restarts = watch_switches(lab)
-        self._read_quorum = watch_quorum(lab)
+        self.read_switch_restarts = lab.watch_switches()
+        self._read_quorum = lab.watch_quorum()
         self._recorder: RunRecorder | None = None
         monitor.context.has_quorum_events = self._read_quorum is not None
         if pod_stops is not None and self._read_quorum is not None:
@@ -205,7 +202,7 @@ class Observer:
                     self._recorder.record_quorum(sample)
 
     def _forward_pod_stops(self) -> None:
-        for stop in (read_pod_stops(self.lab) or ())[self._forwarded_pod_stops :]:
+        for stop in (self.lab.pod_stops() or ())[self._forwarded_pod_stops :]:
             self._forwarded_pod_stops += 1
             if stop.reason.is_requested:
                 request = StopRequest(stop.at, StopMethod.CONTROLLER)
@@ -415,9 +412,9 @@ class MonitoredExecutor(ObservedExecutor):
         self.before = view
         files = self.inner.files(self._second_cluster_node) if self._second_cluster_node else None
         world.record_initial_state(view, files)
-        world.set_aside = find_optional_method(self.inner, FileContents.rows_aside)
+        world.set_aside = self.inner.rows_aside
         world.last_copies = last_copies(self.inner, view)
-        world.copies = find_optional_method(self.inner, FileContents.copies)
+        world.copies = self.inner.copies if Capability.SIMULATED_SERVERS in self.inner.capabilities else None
 
     def view(self) -> ClusterView:
         """Poll the cluster, and pass the view to the monitor and the recorder."""

@@ -18,7 +18,7 @@ import pytest
 
 from harness import ClusterSpec, Fault, FaultKind, Tape, create_cluster, procedures, run
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Versions, health
-from harness.executor import LabExecutor, control_northd
+from harness.executor import LabExecutor
 from harness.procedures.steps import Remove
 
 pytestmark = pytest.mark.slow
@@ -84,7 +84,7 @@ def elect(cluster: LabExecutor, database: Database, node: str) -> None:
 def elect_and_move_lock(cluster: LabExecutor, node: str) -> None:
     """Let ``node`` lead nb while the ovn-northd of another pod is active, as after any reconnect of its own."""
     elect(cluster, Database.NB, node)
-    control_northd(cluster, node, "pause", "resume")
+    cluster.control_northd(node, "pause", "resume")
 
 
 def list_events(cluster: LabExecutor) -> dict[str, Callable[[], object]]:

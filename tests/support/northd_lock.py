@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from harness.cluster import DATABASES
 from harness.cluster.northd_lock import ACTIVE_STATUS, REQUEUE
-from harness.executor import LabExecutor, control_northd
+from harness.executor import LabExecutor
 from harness.scenario import labelled_nodes, leader
 
 
 def find_active_nodes(lab: LabExecutor) -> list[str]:
-    return [node for node in labelled_nodes(lab) if ACTIVE_STATUS in control_northd(lab, node, "status").text]
+    return [node for node in labelled_nodes(lab) if ACTIVE_STATUS in lab.control_northd(node, "status").text]
 
 
 def give_lock_to(lab: LabExecutor, holder: str) -> None:
@@ -18,7 +18,7 @@ def give_lock_to(lab: LabExecutor, holder: str) -> None:
             return True
         for node in labelled_nodes(lab):
             if node != holder:
-                control_northd(lab, node, *REQUEUE)
+                lab.control_northd(node, *REQUEUE)
         return False
 
     lab.wait(has_lock, 300, f"ovn-northd on {holder} to become active")

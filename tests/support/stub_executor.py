@@ -17,6 +17,8 @@ from tests.support.views import Cluster
 
 T = TypeVar("T")
 
+_NOT_MODELED = Reply(1, "not modeled by the stub")
+
 
 class StubExecutor:
     """A stub :class:`harness.executor.Executor`. A majority elects a leader immediately unless ``still`` is set."""
@@ -24,6 +26,7 @@ class StubExecutor:
     name = "stub"
     capabilities: frozenset[Capability] = frozenset()
     timing = Timing(election=6.0, restart=10.0, poll=1.0)
+    command_runner = None
 
     def __init__(self, cluster: Cluster, *, still: bool = False) -> None:
         self.cluster = cluster
@@ -48,6 +51,38 @@ class StubExecutor:
             for source, target in permutations(nodes, 2)
             for port in (6641, 6642)
         )
+
+    # -- features that the stub does not model ------------------------------------------------------------------
+
+    def last_file_check_error(self, database: Database, node: str) -> str:
+        return ""
+
+    def previous_log(self, pod: str, lines: int) -> Reply:
+        return _NOT_MODELED
+
+    def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
+        return _NOT_MODELED
+
+    def control_northd(self, node: str, *commands: str) -> Reply:
+        return _NOT_MODELED
+
+    def reconnect_sb_clients(self, node: str) -> Reply:
+        return _NOT_MODELED
+
+    def watch_quorum(self) -> None:
+        return None
+
+    def watch_switches(self) -> Callable[[], None]:
+        return lambda: None
+
+    def pod_stops(self) -> None:
+        return None
+
+    def told(self) -> tuple[()]:
+        return ()
+
+    def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:
+        return {}
 
     # -- script -------------------------------------------------------------------------------------------------
 
@@ -154,6 +189,9 @@ class StubExecutor:
         self._mutate("set_env", kind, workload, name, value)
         self.cluster.set_env(workload, name, value)
         self._done()
+
+    def set_env_in_all_containers(self, kind: str, workload: str, name: str, value: str) -> None:
+        self.set_env(kind, workload, name, value)
 
     def patch_rollout(self, workload: str, *, min_ready_seconds: int | None = None) -> None:
         self._mutate("patch_rollout", workload, min_ready_seconds)

@@ -7,7 +7,7 @@ import tomllib
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from fake_kube import patches
 from fake_kube.api_errors import Refusal
@@ -15,7 +15,6 @@ from harness.addons.lab.protocols import LabCluster
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import BadInput, OvnswapError
-from harness.executor import NodeCommands
 
 BUILTIN_EVENTS = Path(__file__).with_suffix(".toml")
 CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
@@ -101,7 +100,6 @@ class Infrastructure:
         self.log: list[tuple[float, str]] = []
         self.is_finished = True
         self._cluster = cluster
-        self._nodes = cast(NodeCommands, cluster)
 
     def handle_request(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Handle an ``ovnswap lab event`` request.
@@ -206,7 +204,7 @@ class Infrastructure:
                 lab.label_node(node, CONTROL_PLANE, "")
                 lab.label_node(node, *lab.spec.label)
             case "cordon" | "uncordon":
-                self._nodes.cordon(node, action == "cordon")
+                self._cluster.cordon(node, action == "cordon")
             case "drain":
                 # Wait only for the pods that are on the node now. ovn-central tolerates the cordon, so a new pod may be
                 # scheduled on the node again.
@@ -215,7 +213,7 @@ class Infrastructure:
                     lambda: not [*map(self._evict, set(evicted) & set(self._pod_names_on(node)))], DRAIN_TIMEOUT
                 )
             case "delete":
-                self._nodes.delete_node(node)
+                self._cluster.delete_node(node)
 
     def _pod_names_on(self, node: str) -> list[str]:
         """Return the pods on a node that ``kubectl drain --ignore-daemonsets`` evicts or waits for."""

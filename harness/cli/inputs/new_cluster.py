@@ -20,7 +20,7 @@ from harness.cli.interrupts import protect_cleanup
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout, list_leftovers
+from harness.executor import LabExecutor, WaitTimeout
 from harness.operations.settings import state_directory
 from harness.tape import Tape
 from harness.util import private_files
@@ -52,7 +52,7 @@ def open_lab(source: ClusterSource, spec: ClusterSpec | None = None) -> Iterator
     finally:
         with protect_cleanup():
             lab.close()
-        for leftover in list_leftovers(lab):
+        for leftover in lab.leftovers():
             print_message(f"warning: failed to clean up {leftover}")
 
 

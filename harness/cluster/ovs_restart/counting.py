@@ -37,12 +37,6 @@ SwitchReader = Callable[[], SwitchRestarts | None]
 """A function that returns the restarts since it was created, or None if they were not measured."""
 
 
-def watch_switches(executor: object) -> SwitchReader:
-    """Start counting restarts through the executor's optional ``watch_switches`` method."""
-    watch: Callable[[], SwitchReader] | None = getattr(executor, "watch_switches", None)
-    return watch() if watch is not None else lambda: None
-
-
 def find_worst_restarts(runs: Iterable[SwitchRestarts | None]) -> SwitchRestarts | None:
     """Return the most disruptive of the measured ``runs``, or None if none was measured."""
     measured = (run for run in runs if run is not None)

@@ -6,8 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from harness.errors import StepFailed
-
 
 class RunningCommand(Protocol):
     def poll(self) -> int | None:
@@ -74,19 +72,9 @@ class CommandLog:
         return _SimulatedCommand(self._now, self._now() + seconds, code)
 
 
-def require_command_runner(executor: object) -> CommandRunner:
-    """Return the command runner of the executor behind any wrappers. Raise :class:`StepFailed` if it has none."""
-    while (inner := getattr(executor, "inner", None)) is not None:
-        executor = inner
-    runner: CommandRunner | None = getattr(executor, "command_runner", None)
-    if runner is None:
-        raise StepFailed("this executor does not run commands", todo="use ovnswap apply, or harness.apply_change")
-    return runner
-
-
 def require_command_log(lab: object) -> CommandLog:
-    """Return the recorded commands of ``lab``."""
-    log = require_command_runner(lab)
-    if not isinstance(log, CommandLog):
+    """Return a lab's command runner, which records the commands."""
+    runner = getattr(lab, "command_runner", None)
+    if not isinstance(runner, CommandLog):
         raise TypeError("commands are recorded only in a lab")
-    return log
+    return runner

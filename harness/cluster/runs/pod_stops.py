@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import NamedTuple
 
@@ -30,15 +29,6 @@ class PodStop(NamedTuple):
     at: float
     node: str
     reason: StopReason
-
-
-def read_pod_stops(executor: object) -> Sequence[PodStop] | None:
-    """Return the pod stops so far, or None if the executor does not know their reasons.
-
-    Executors provide them through an optional ``pod_stops`` method. The ``sim`` and ``ovsdb`` backends have it.
-    """
-    read: Callable[[], Sequence[PodStop] | None] | None = getattr(executor, "pod_stops", None)
-    return read() if read is not None else None
 
 
 class LeaderCheckerExit(NamedTuple):

@@ -36,15 +36,6 @@ QuorumReader = Callable[[], Sequence[QuorumSample]]
 """A function that returns the samples since its previous call. The first call starts with the current state."""
 
 
-def watch_quorum(executor: object) -> QuorumReader | None:
-    """Return a reader for the changes of quorum from now on, or None if the executor's quorum must be polled.
-
-    Executors provide this through an optional ``watch_quorum`` method. All built-in backends have it.
-    """
-    watch: Callable[[], QuorumReader | None] | None = getattr(executor, "watch_quorum", None)
-    return watch() if watch is not None else None
-
-
 def sample_from_view(view: ClusterView, database: Database) -> QuorumSample | None:
     """Return the quorum that a poll shows, or None if no server has responded, so that it is unknown."""
     members = health.member_hosts(view, database)

@@ -198,7 +198,12 @@ class KindExecutor(KubernetesExecutor):
 
     @property
     def capabilities(self) -> frozenset[Capability]:
-        return frozenset(Capability) - {Capability.RAFT_EVENTS, Capability.ORDERED_EVENTS, Capability.NODE_COMMANDS}
+        return frozenset(Capability) - {
+            Capability.RAFT_EVENTS,
+            Capability.ORDERED_EVENTS,
+            Capability.NODE_COMMANDS,
+            Capability.SIMULATED_SERVERS,
+        }
 
     @property
     def faults(self) -> frozenset[FaultKind]:

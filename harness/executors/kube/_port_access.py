@@ -1,4 +1,4 @@
-"""The requests with which the ``kube`` executor implements :class:`harness.executor.PortAccess`."""
+"""The requests with which the ``kube`` executor reads and changes the ports in nb."""
 
 from __future__ import annotations
 

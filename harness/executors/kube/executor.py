@@ -215,7 +215,7 @@ class KubernetesExecutor(ClusterExecutor):
 
     @property
     def capabilities(self) -> frozenset[Capability]:
-        return frozenset()
+        return frozenset({Capability.REAL_ROWS, Capability.PORTS})
 
     # -- observe --------------------------------------------------------------------------------------------------
 
@@ -260,7 +260,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._file_verifier.verify(view, retry_unread=retry_unread)
 
     def file_damage(self, database: Database, node: str) -> str | None:
-        """Check one file again, ignoring earlier results. See :class:`harness.executor.FileChecks`."""
+        """Check one file again, ignoring earlier results."""
         problem = self._check_file(node, database)
         if problem is not None and problem.state is not FileState.DAMAGED:
             self._file_check_errors[node, database] = problem.error
@@ -272,7 +272,6 @@ class KubernetesExecutor(ClusterExecutor):
         return self._file_check_errors.get((node, database), "")
 
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
-        """See :class:`harness.executor.ClientPorts`."""
         pods = self._central_pods_by_node(self._list_pods(f"app={CENTRAL}"))
         containers = {node.address: self._container(pods[node.name]) if node.name in pods else None for node in nodes}
         return client_ports.probe_from_containers(self.api, containers)
@@ -506,7 +505,6 @@ class KubernetesExecutor(ClusterExecutor):
         )
 
     def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
-        """See :class:`harness.executor.BackupRestores`."""
         return self._run_in_container(
             via,
             lambda container: ovsdb_commands.restore_rows(self.api, container, database, transaction),
@@ -514,23 +512,19 @@ class KubernetesExecutor(ClusterExecutor):
         )
 
     def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
-        """See :class:`harness.executor.BackupRestores`."""
         if not self._get_node(node).ready:
             return Reply(255, f"cannot access the files on {node} because the node is not Ready")
         return self.directories.stage_backup(node, database, path.read_bytes(), name)
 
     def query_ports(self, via: str, transaction: bytes) -> Reply:
-        """See :class:`harness.executor.PortAccess`."""
         return self._run_in_container(via, lambda container: _port_access.transact(self.api, container, transaction))
 
     def delete_ports(self, via: str, transaction: bytes) -> Reply:
-        """See :class:`harness.executor.PortAccess`."""
         return self._run_in_container(
             via, lambda container: _port_access.transact(self.api, container, transaction), modifies_cluster=True
         )
 
     def list_port_owners(self, resource: OwnerResource) -> Iterator[Object] | None:
-        """See :class:`harness.executor.PortAccess`."""
         return _port_access.list_owners(self.api, resource)
 
     def _list_ovs_containers(self, selector: str) -> list[ContainerRef]:
@@ -549,7 +543,6 @@ class KubernetesExecutor(ClusterExecutor):
         ]
 
     def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
-        """See :class:`harness.executor.AgentRemotes`."""
         self._about_to_change()
         containers = self._list_ovs_containers(f"app={OVS_APP}")
         return _reconnect.reconnect(self.api, containers, addresses, self.check_can_change)

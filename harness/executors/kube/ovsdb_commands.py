@@ -23,7 +23,8 @@ from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
 from harness.cluster.names import COPY_DIRECTORY
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, OvnswapError, StepFailed
-from harness.executor import Reply, strip_tool_output
+from harness.executor import Reply
+from harness.executors.backend import strip_tool_output
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT

@@ -34,7 +34,8 @@ from harness.cluster.recording import RecordedMessage
 from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, Inconclusive
-from harness.executor import NORTHD_BACKOFF_SECONDS, Capability, Reply, Timing, strip_tool_output
+from harness.executor import NORTHD_BACKOFF_SECONDS, Capability, Reply, Timing
+from harness.executors.backend import strip_tool_output
 from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.ovsdb import database_files, election_trigger, jsonrpc, requirements, run_directories
@@ -249,7 +250,12 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
     @property
     def capabilities(self) -> frozenset[Capability]:
         missing = () if self._network.supports_partitions else (Capability.PARTITIONS,)
-        return frozenset(Capability) - {Capability.ORDERED_EVENTS, *missing}
+        return frozenset(Capability) - {
+            Capability.ORDERED_EVENTS,
+            Capability.SIMULATED_SERVERS,
+            Capability.PORTS,
+            *missing,
+        }
 
     def _client_addresses(self, database: Database) -> tuple[str, ...]:
         return tuple([self._network.to_real_addresses(address) for address in super()._client_addresses(database)])
@@ -438,14 +444,12 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return _to_reply(done.returncode, done.stdout, done.stderr)
 
     def restore_rows(self, database: Database, via: str, transaction: bytes) -> Reply:
-        """See :class:`harness.executor.BackupRestores`."""
         if error := self.kube.find_kubelet_error(via):
             return Reply(1, error)
         socket = self.machines.require_machine(via).database_socket_path(database)
         return _run_with_input(TRANSACT, transaction, str(socket))
 
     def stage_backup(self, database: Database, node: str, path: Path, name: str) -> Reply:
-        """See :class:`harness.executor.BackupRestores`."""
         directory = str(self.machines.require_machine(node).databases)
         return self._run_on_machine(
             node, lambda _: _run_with_input(STAGE, path.read_bytes(), directory, database.file, name)

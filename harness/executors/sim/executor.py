@@ -130,7 +130,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
 
     @property
     def capabilities(self) -> frozenset[Capability]:
-        return frozenset(Capability)
+        return frozenset(Capability) - {Capability.REAL_ROWS, Capability.PORTS}
 
     # -- observe ------------------------------------------------------------------------------------------------
 

@@ -24,7 +24,7 @@ from harness.cluster.ports.rows import (
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import OvnswapError
-from harness.executor import PortAccess
+from harness.executor import RowAccess
 from harness.operations.verify.not_checked import mark_failed_queries, report_not_checked
 from harness.operations.verify.served_cluster import confirm_missing, describe_missing, is_expected_to_serve
 from harness.procedures.plan import Plan
@@ -53,12 +53,12 @@ PORTS = "PORTS"
 _Tables = Mapping[str, Mapping[str, bytes]]
 
 
-def add_port_preview(plan: Plan, view: ClusterView, access: PortAccess) -> Plan:
+def add_port_preview(plan: Plan, view: ClusterView, access: RowAccess) -> Plan:
     """Return ``plan`` with the result of :func:`preview_ports` as notes, which do not affect its digest."""
     return replace(plan, notes=(*plan.notes, *(check.seen for check in preview_ports(plan, view, access))))
 
 
-def preview_ports(plan: Plan, view: ClusterView, access: PortAccess) -> list[Check]:
+def preview_ports(plan: Plan, view: ClusterView, access: RowAccess) -> list[Check]:
     """Predict the result of the plan's :class:`RemoveOutdatedPorts` from its backup and the current pods.
 
     There is no prediction for a recovery or while nb is down, because reading the rows would prolong the outage.
@@ -80,7 +80,7 @@ def _describe_unchecked(reason: str) -> str:
     return f"ports NOT CHECKED: {reason}. After the restore, {RISK}"
 
 
-def _describe_backup(path: Path, access: PortAccess) -> Iterator[str]:
+def _describe_backup(path: Path, access: RowAccess) -> Iterator[str]:
     tables = read_rows(path).tables
     ports, router_ports = _parse_ports(tables), parse_router_ports(_load_rows(tables, ROUTER_PORT_TABLE))
     del tables  # The rows of a large backup would double the memory that the comparison needs.
@@ -111,7 +111,7 @@ def _parse_ports(tables: _Tables) -> list[SwitchPort]:
     return [parse_port(uuid, switch, json.loads(tables[PORT_TABLE][uuid])) for uuid, switch in locations]
 
 
-def verify_ports(view: ClusterView, access: PortAccess, sleep: Callable[[float], None] = time.sleep) -> list[Check]:
+def verify_ports(view: ClusterView, access: RowAccess, sleep: Callable[[float], None] = time.sleep) -> list[Check]:
     """Fail for missing ports and shared addresses, and warn about ports that Kubernetes does not confirm."""
     leader = view.leader(Database.NB)
     if leader is None:

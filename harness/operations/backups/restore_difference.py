@@ -13,7 +13,7 @@ from harness.cluster import ClusterView
 from harness.cluster.backup_file import BackupFile
 from harness.cluster.backups.row_difference import RowDifference
 from harness.cluster.procedure_names import PlanVerb
-from harness.executor import Executor, can_restore_rows
+from harness.executor import Capability, Executor
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps.restore import compare_with_backup
 
@@ -26,7 +26,7 @@ def with_comparison(request: PlanRequest, executor: Executor) -> PlanRequest:
 
     The function reuses its result, because a plan may be built several times, and a large copy takes minutes.
     """
-    if request.verb != PlanVerb.RESTORE or not can_restore_rows(executor):
+    if request.verb != PlanVerb.RESTORE or Capability.REAL_ROWS not in executor.capabilities:
         return request
     differences: dict[str, RowDifference] = {}
 

@@ -9,7 +9,7 @@ from harness.cluster.ports.match import PortMatch, find_missing, match_ports
 from harness.cluster.ports.owners import Interface, OwnerResource
 from harness.cluster.ports.rows import SwitchPort
 from harness.errors import Inconclusive
-from harness.executor import PortAccess
+from harness.executor import RowAccess
 from harness.procedures.planning import lookup
 from harness.procedures.steps.port_client import PortClient
 from harness.procedures.steps.port_comparison import describe_denial, read_owners
@@ -33,7 +33,7 @@ def is_expected_to_serve(view: ClusterView, match: PortMatch) -> bool:
 
 def confirm_missing(
     client: PortClient,
-    access: PortAccess,
+    access: RowAccess,
     ports: Sequence[SwitchPort],
     *,
     missing: Sequence[Interface],
@@ -58,7 +58,7 @@ def describe_missing(missing: Sequence[Interface]) -> str:
     return clean(f"{subject}, such as {names}" if len(missing) > MAX_NAMED_OWNERS else f"{subject}: {names}")
 
 
-def describe_empty_nb(view: ClusterView, access: PortAccess) -> str:
+def describe_empty_nb(view: ClusterView, access: RowAccess) -> str:
     """Describe the missing ports if nb has none at all, and otherwise return "". Raise OvnswapError if a query fails.
 
     This needs one small query if nb has ports, so it suits commands that are polled.

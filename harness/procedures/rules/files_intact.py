@@ -28,7 +28,7 @@ from harness.cluster.backups.copy_scripts import FREE_MEMORY, as_one_line
 from harness.cluster.file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
 from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
 from harness.errors import StepFailed
-from harness.executor import Executor, check_member_file, explain_unverified_file
+from harness.executor import Executor
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
     format_test,
@@ -131,10 +131,10 @@ def check_files(executor: Executor, view: ClusterView, pod: Pod, databases: Sequ
     # Check both files before failing, because a full disk damages both.
     for report in filter(is_member_report, reports):
         database, node = report.database, report.node
-        if error := check_member_file(executor, database, node):
+        if error := executor.file_damage(database, node):
             errors[database] = error
         elif error is None:
-            cause = explain_unverified_file(executor, database, node)
+            cause = executor.last_file_check_error(database, node) or "the check did not finish"
             unverified.append(UnverifiedFile(node, database, f"{view.directory}/{database.file}", cause))
     if not errors:
         return unverified

@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from harness.cluster import ClusterView, NodeFiles
 from harness.cluster.ovs_restart.sb_remote import OVS_APP, build_reconnect_command
-from harness.executor import Executor, Reply, find_agent_remotes
+from harness.executor import Executor, Reply
 from harness.procedures.steps.base import Step
 from harness.util.quoting import word
 
@@ -40,10 +40,7 @@ class ReconnectAgents(Step):
         return (f"for p in {pods}; do {reconnect}; done",)
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        remotes = find_agent_remotes(executor)
-        if remotes is None:
-            return Reply(0, f"NOT RECONNECTED: the {executor.name} backend cannot set ovn-remote")
-        return remotes.reconnect_agents(self.addresses)
+        return executor.reconnect_agents(self.addresses)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         return True

@@ -8,7 +8,7 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.client_ports.problems import list_serving_members
-from harness.executor import Executor, WaitTimeout, probe_client_ports
+from harness.executor import Executor, WaitTimeout
 
 _RETRY_SECONDS = 60.0
 
@@ -18,7 +18,7 @@ def probe_members(executor: Executor, view: ClusterView, *, skipped_address: str
     members = [node for node in list_serving_members(view) if node.address != skipped_address]
     if len(members) < 2:
         return ()
-    probes = probe_client_ports(executor, members)
+    probes = executor.probe_client_ports(members)
     if all(probe.state is not PortState.BLOCKED for probe in probes):
         return probes
     # A server that has stopped since the view was taken refuses connections too, which is not the firewall's fault.

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import ClusterView
-from harness.cluster.runs.commands import require_command_runner
+from harness.cluster.runs.commands import CommandRunner
 from harness.errors import OvnswapError, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.steps._origin import find_origin
@@ -97,11 +97,11 @@ class RunCommand(Step):
                 raise CommandFailed(problem, why=f"no attempt succeeded within {self.timeout:g} s")
             with suppress(WaitTimeout):
                 executor.wait(lambda: _poll_cluster(executor), _RETRY_SECONDS, self.name)
-        return Reply(0, "not executed in a lab" if require_command_runner(executor).is_simulated else "")
+        return Reply(0, "not executed in a lab" if _require_command_runner(executor).is_simulated else "")
 
     def _run_once(self, executor: Executor, ends_at: float) -> int | None:
         """Return the program's exit code, or None if it still ran at the time ``ends_at``."""
-        runner = require_command_runner(executor)
+        runner = _require_command_runner(executor)
         command = runner.start(self.name, self.arguments, self.timeout, use_run_cluster=self.use_run_cluster)
         with closing(command):
 
@@ -114,6 +114,12 @@ class RunCommand(Step):
             with suppress(WaitTimeout):
                 executor.wait(has_exited, ends_at - executor.now(), self.name)
             return command.poll()
+
+
+def _require_command_runner(executor: Executor) -> CommandRunner:
+    if executor.command_runner is None:
+        raise StepFailed("this executor does not run commands", todo="use ovnswap apply, or harness.apply_change")
+    return executor.command_runner
 
 
 def _poll_cluster(executor: Executor) -> None:

@@ -17,7 +17,7 @@ from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, Node
 from harness.cluster.addresses import host_of
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, StepFailed
-from harness.executor import Executor, Reply, WaitTimeout, find_log_compaction
+from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
@@ -90,9 +90,6 @@ class CompactLog(Step):
         return not any(keeps_bootstrap_snapshot(status) for _, status in self._list_members(view))
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        compaction = find_log_compaction(executor)
-        if compaction is None:
-            return Reply(0, f"NOT COMPACTED: the {executor.name} backend cannot compact a log; {_RISK}")
         view = self._wait(executor, view, self.pending)
         leader = view.leader(self.database)
         assert leader is not None, "a healthy database has a leader"
@@ -114,7 +111,7 @@ class CompactLog(Step):
             attempts[node] += 1
             # The next status shows the result, also if a large database took longer than the command's timeout.
             with suppress(Inconclusive):
-                reply = compaction.compact_log(self.database, node)
+                reply = executor.compact_log(self.database, node)
 
     def pending(self, view: ClusterView) -> str | None:
         ignored = self._list_ignored_hosts(view)

@@ -14,7 +14,7 @@ from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.ovs_restart.unused_lists import is_unused
 from harness.errors import StepFailed
-from harness.executor import Executor, Reply, WaitTimeout, set_env_in_all_containers
+from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.steps import kubectl_ko, rollout_forecast
 from harness.procedures.steps.base import (
     PlanPhase,
@@ -400,7 +400,7 @@ class SetEnv(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         if self.all_containers:
-            set_env_in_all_containers(executor, self.kind, self.workload, self.variable, self.value)
+            executor.set_env_in_all_containers(self.kind, self.workload, self.variable, self.value)
         else:
             executor.set_env(self.kind, self.workload, self.variable, self.value)
 

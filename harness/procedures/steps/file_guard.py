@@ -7,7 +7,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.file_check import with_file_damage
 from harness.errors import StepFailed
-from harness.executor import Executor, check_member_file
+from harness.executor import Executor
 from harness.procedures.rules.files_intact import is_member_report
 from harness.procedures.rules.files_intact import require_intact_files as require_intact_files  # noqa: PLC0414
 from harness.procedures.rules.files_intact import require_leader_files as require_leader_files  # noqa: PLC0414
@@ -36,6 +36,6 @@ def add_file_damage(executor: Executor, view: ClusterView) -> ClusterView:
     """Check the file of every running member, and return ``view`` with the damage that was found."""
     reports = []
     for report in view.reports:
-        error = check_member_file(executor, report.database, report.node) if is_member_report(report) else None
+        error = executor.file_damage(report.database, report.node) if is_member_report(report) else None
         reports.append(with_file_damage(report, error) if error else report)
     return view if tuple(reports) == view.reports else replace(view, reports=tuple(reports))

@@ -15,7 +15,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
 from harness.cluster.helm_upgrade import CHART_V1, find_installed_chart, format_upgrade
 from harness.errors import StepFailed
-from harness.executor import Capability, Executor, NodeCommands, Reply, WaitTimeout
+from harness.executor import Capability, Executor, LabExecutor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps.base import Removal, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
@@ -27,12 +27,12 @@ POD_DELETION_TIMEOUT = 120.0
 """The timeout, in seconds on the executor's clock, for a deleted pod to disappear. kubectl also waits for this."""
 
 
-def require_node_commands(executor: Executor) -> NodeCommands:
-    """Return the executor's node commands. Raise :class:`StepFailed` if the backend does not support them."""
+def require_node_commands(executor: Executor) -> LabExecutor:
+    """Return ``executor`` as a lab. Raise :class:`StepFailed` if its backend leaves node commands to the operator."""
     if Capability.NODE_COMMANDS not in executor.capabilities:
         seen = f"the {executor.name} backend does not support this step"
         raise StepFailed(seen, todo="run the step's command manually, or rehearse the runbook with --backend sim")
-    return cast(NodeCommands, executor)
+    return cast(LabExecutor, executor)
 
 
 def wait_for_pod_deletion(executor: Executor, names: tuple[str, ...], deadline: float = POD_DELETION_TIMEOUT) -> Reply:

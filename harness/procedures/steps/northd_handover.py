@@ -8,7 +8,7 @@ from enum import Enum, auto
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
 from harness.errors import Inconclusive
-from harness.executor import Executor, Reply, control_northd, reconnect_sb_clients
+from harness.executor import Executor, Reply
 from harness.procedures.steps._polling import poll_for
 from harness.procedures.steps.warnings import report_warning
 
@@ -32,7 +32,7 @@ class Handover(Enum):
 
 def _send(executor: Executor, pod: Pod, *commands: str) -> Reply:
     try:
-        return control_northd(executor, pod.node or "", *commands)
+        return executor.control_northd(pod.node or "", *commands)
     except Inconclusive as error:  # The commands are safe to repeat.
         return Reply(1, error.seen)
 
@@ -78,7 +78,7 @@ def free_lock(executor: Executor, view: ClusterView) -> bool:
     if (leader := view.leader(Database.SB)) is None:
         return False
     try:
-        if not reconnect_sb_clients(executor, leader[0]).ok:
+        if not executor.reconnect_sb_clients(leader[0]).ok:
             return False
     except Inconclusive:
         pass  # The instances show whether the command has arrived.

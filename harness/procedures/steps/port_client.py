@@ -25,7 +25,7 @@ from harness.cluster.ports.rows import (
 )
 from harness.cluster.ports.rules import SuspectPort
 from harness.errors import StepFailed
-from harness.executor import PortAccess, Reply
+from harness.executor import Reply, RowAccess
 from harness.util.quoting import clean
 
 PORTS_PER_READ = 700
@@ -39,7 +39,7 @@ _ChangeBuilder = Callable[[Sequence[SwitchPort]], list[dict[str, Any]]]
 class PortClient:
     """A client of the nb server on ``node``. Its methods raise :class:`StepFailed` if a request fails."""
 
-    def __init__(self, access: PortAccess, node: str) -> None:
+    def __init__(self, access: RowAccess, node: str) -> None:
         self._access = access
         self._node = node
 

@@ -10,7 +10,7 @@ from harness.cluster.ports.owners import SWITCH_PORT_OWNERS, OwnerResource, Port
 from harness.cluster.ports.router_ports import RouterPort, find_orphans
 from harness.cluster.ports.rows import SwitchPort
 from harness.cluster.ports.rules import SuspectPort, classify_port, find_wrong_pin, is_managed
-from harness.executor import PortAccess
+from harness.executor import RowAccess
 
 
 @dataclass
@@ -31,7 +31,7 @@ class PortComparison:
     unchecked: str = ""
 
 
-def read_owners(access: PortAccess, resources: Iterable[OwnerResource]) -> PortOwners:
+def read_owners(access: RowAccess, resources: Iterable[OwnerResource]) -> PortOwners:
     owners = PortOwners()
     for resource in resources:
         items = access.list_port_owners(resource)
@@ -42,7 +42,7 @@ def read_owners(access: PortAccess, resources: Iterable[OwnerResource]) -> PortO
     return owners
 
 
-def compare_ports(access: PortAccess, ports: Sequence[SwitchPort]) -> PortComparison:
+def compare_ports(access: RowAccess, ports: Sequence[SwitchPort]) -> PortComparison:
     """Compare the switch ports ``ports`` with the current Kubernetes objects."""
     owners = read_owners(access, SWITCH_PORT_OWNERS)
     result = PortComparison(match_ports(ports, owners))
@@ -68,7 +68,7 @@ def drop_vips_with_port(vips: Iterable[str], ports: Sequence[SwitchPort]) -> lis
 
 
 def compare_router_ports(
-    access: PortAccess, router_ports: Sequence[RouterPort], ports: Sequence[SwitchPort], match: PortMatch
+    access: RowAccess, router_ports: Sequence[RouterPort], ports: Sequence[SwitchPort], match: PortMatch
 ) -> tuple[list[RouterPort], str]:
     """Return the router ports whose subnet is gone, and the reason why the check is incomplete, or "".
 

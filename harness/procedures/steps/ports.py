@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.ports.router_ports import RouterPort
 from harness.cluster.ports.rows import PIN_OPTIONS
 from harness.cluster.ports.rules import SuspectPort
 from harness.errors import OvnswapError, StepFailed
-from harness.executor import Executor, PortAccess, Reply, WaitTimeout, find_port_access
+from harness.executor import Capability, Executor, Reply, RowAccess, WaitTimeout
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Problem, Step
 from harness.procedures.steps.port_client import PortClient
@@ -137,15 +137,14 @@ class RemoveOutdatedPorts(Step):
         return Problem("nb has no leader") if view.leader(Database.NB) is None else None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
-        access = find_port_access(executor)
-        if access is None:
-            report = PortReport(unchecked=f"the {executor.name} backend cannot compare ports with pods")
+        if Capability.PORTS in executor.capabilities:
+            report = _remove_with_retries(executor, cast(RowAccess, executor), view)
         else:
-            report = _remove_with_retries(executor, access, view)
+            report = PortReport(unchecked=f"the {executor.name} backend cannot compare ports with pods")
         return Reply(0, tag("\n".join(report.format_lines()), report))
 
 
-def _remove_with_retries(executor: Executor, access: PortAccess, view: ClusterView) -> PortReport:
+def _remove_with_retries(executor: Executor, access: RowAccess, view: ClusterView) -> PortReport:
     """Repeat the check if a request fails, or if the controller changes an outdated port before it is deleted."""
     report = PortReport()
     unfixed: list[SuspectPort] = []
@@ -171,7 +170,7 @@ def _remove_with_retries(executor: Executor, access: PortAccess, view: ClusterVi
 
 
 def _fix_ports(
-    client: PortClient, access: PortAccess, view: ClusterView, *, report: PortReport, unfixed: list[SuspectPort]
+    client: PortClient, access: RowAccess, view: ClusterView, *, report: PortReport, unfixed: list[SuspectPort]
 ) -> None:
     """Make one attempt. ``report`` and ``unfixed`` are updated in place, so they stay correct if a request fails."""
     router_ports, ports = client.read_router_ports(), client.read_all()

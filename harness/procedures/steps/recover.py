@@ -17,7 +17,7 @@ from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import StepFailed
-from harness.executor import Executor, Reply, check_conversion
+from harness.executor import Executor, Reply
 from harness.procedures.rules import recovery_needed, servers_stopped
 from harness.procedures.rules.recovery_needed import find_database_with_leader as find_database_with_leader  # noqa: PLC0414
 from harness.procedures.rules.servers_stopped import find_running_pod
@@ -69,7 +69,7 @@ class CheckCopy(Step):
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
-        reply = check_conversion(executor, self.database, self.node, self.source)
+        reply = executor.check_conversion(self.database, self.node, self.source)
         todo = "fix this error and rerun this command, or select another copy with --copy"
         if not self.source and self.node in dict(view.statuses(self.database)):
             compact = f"ovn-appctl -t {self.database.control} ovsdb-server/compact {self.database.schema}"

@@ -23,7 +23,7 @@ from harness.cluster.backups.copy_scripts import as_one_line
 from harness.cluster.backups.restore_scripts import NOT_SENT, REPLACE_ROWS, STAGE
 from harness.cluster.backups.row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
-from harness.executor import BackupRestores, Executor, Reply, can_restore_rows
+from harness.executor import Capability, Executor, Reply, RowAccess
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentKind, with_comment
@@ -247,7 +247,7 @@ class RestoreBackup(Step):
         leader = view.leader(self.database)
         assert leader is not None, "blocked() saw a leader in this view"
         with _open_unchanged_backup(self.file, self.digest) as plain:
-            if not can_restore_rows(executor):
+            if Capability.REAL_ROWS not in executor.capabilities:
                 self._require_response(executor.restore(self.database, leader[0], plain))
                 return Reply(0, "restored: this backend cannot apply a difference, so it replaced all rows")
         limit = max_blocking_seconds(view, self.database)
@@ -304,7 +304,7 @@ class RestoreBackup(Step):
     def _send(self, executor: Executor, node: str, transaction: bytes) -> tuple[list[Any], str]:
         """Return the results, and the conflict if the server rejected the transaction. Both cases have exit code 0."""
         try:
-            reply = cast(BackupRestores, executor).restore_rows(self.database, node, transaction)
+            reply = cast(RowAccess, executor).restore_rows(self.database, node, transaction)
         except Inconclusive as error:
             raise self._build_inconclusive(error.seen) from error
         if reply.code == NOT_SENT:
@@ -396,5 +396,5 @@ class StageBackup(Step):
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)
         with _open_unchanged_backup(self.file, self.digest) as plain:
-            reply = cast(BackupRestores, executor).stage_backup(self.database, self.node, plain, self.staged_name)
+            reply = executor.stage_backup(self.database, self.node, plain, self.staged_name)
         return self.accepted(reply, "fix this error, then rerun this command", "the step changes no database file")

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import lookup_arguments
-from harness.executor import Capability, Executor, NodeCommands, Reply
+from harness.executor import Capability, Executor, LabExecutor, Reply
 from harness.procedures.rules import retire_non_member
 from harness.procedures.rules.base import Guard
 from harness.procedures.rules.queries import is_node_ready
@@ -32,8 +32,8 @@ LEFTOVER_PATHS = (
 """The paths, other than the databases, that Kube-OVN leaves on a node according to its documentation."""
 
 
-def _get_lab_commands(executor: Executor) -> NodeCommands | None:
-    """Return the node commands of a lab, or None on a real cluster, where the operator runs them."""
+def _get_lab_commands(executor: Executor) -> LabExecutor | None:
+    """Return ``executor`` as a lab, or None on a real cluster, where the operator runs the node commands."""
     return require_node_commands(executor) if Capability.NODE_COMMANDS in executor.capabilities else None
 
 

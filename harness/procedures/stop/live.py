@@ -12,7 +12,7 @@ from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe
-from harness.executor import Executor, WaitTimeout, check_member_file
+from harness.executor import Executor, WaitTimeout
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.transfer import send_transfer
 from harness.procedures.stop.checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members
@@ -108,7 +108,7 @@ def _with_file_checks(executor: Executor, view: ClusterView) -> ClusterView:
     reports, symptoms = [], list(view.symptoms)
     for report in view.reports:
         database, node = report.database, report.node
-        damage = check_member_file(executor, database, node) if report.status is not None else ""
+        damage = executor.file_damage(database, node) if report.status is not None else ""
         if damage is None:
             cause = f"the {executor.name} backend could not check it"
             symptoms.append(Symptom(SymptomKind.UNVERIFIED_FILE, node, cause, node, database.value))

@@ -15,7 +15,7 @@ from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.executor import InitialFaults, LabExecutor, WaitTimeout, find_optional_method
+from harness.executor import Capability, LabExecutor, WaitTimeout
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, NamedFault
 from harness.rehearsal.old_files import LEADS, OLD_FILES, add_stopped_member
@@ -147,19 +147,17 @@ def _remove_database(lab: LabExecutor, node: str, *, database: Database) -> None
 
 
 def _readdress(lab: LabExecutor, node: str) -> None:
-    readdress = find_optional_method(lab, InitialFaults.readdress)
-    if readdress is None:
+    if Capability.NODE_COMMANDS not in lab.capabilities:
         raise BadInput(
             f"--initial-fault new-address@{node}: not supported by {lab.name}", todo="use --backend sim or ovsdb"
         )
     old = next(candidate.address for candidate in lab.view().nodes if candidate.name == node)
-    readdress(node, str(ipaddress.ip_address(old) + ADDRESS_OFFSET))
+    lab.readdress(node, str(ipaddress.ip_address(old) + ADDRESS_OFFSET))
 
 
 def _retry_write(lab: LabExecutor, node: str) -> None:
     option = f"--initial-fault retried-write@{node}"
-    retry_write = find_optional_method(lab, InitialFaults.retry_write)
-    if retry_write is None:
+    if Capability.SIMULATED_SERVERS not in lab.capabilities:
         raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim")
     view = lab.view()
     members = [name for name, status in view.statuses(Database.NB) if status.is_member]
@@ -169,7 +167,7 @@ def _retry_write(lab: LabExecutor, node: str) -> None:
             why="the other members must elect a new leader",
             todo="choose a member, and list this fault before the other initial faults",
         )
-    retry_write(node)
+    lab.retry_write(node)
 
 
 def _leave_old_files(lab: LabExecutor, node: str) -> None:
@@ -179,12 +177,11 @@ def _leave_old_files(lab: LabExecutor, node: str) -> None:
 
 def _choose_leader(lab: LabExecutor, node: str) -> None:
     option = f"--initial-fault {LEADS}@{node}"
-    choose_leader = find_optional_method(lab, InitialFaults.choose_leader)
-    if choose_leader is None:
+    if Capability.SIMULATED_SERVERS not in lab.capabilities:
         raise BadInput(f"{option}: not supported by {lab.name}", todo="use --backend sim")
     if health.all_problems(lab.view()):
         raise BadInput(f"{option}: the cluster is not healthy", todo="list this fault before the other initial faults")
-    choose_leader(node)
+    lab.choose_leader(node)
 
 
 _CUSTOM_INJECTORS: dict[str, Callable[..., None]] = {

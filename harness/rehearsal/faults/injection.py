@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import NoReturn, TypeVar, cast
+from typing import NoReturn, TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
@@ -21,7 +21,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import MarkKind
 from harness.cluster.runs.commands import require_command_log
 from harness.errors import BadInput, Inconclusive, StepFailed
-from harness.executor import LabExecutor, NodeCommands, WaitTimeout
+from harness.executor import LabExecutor, WaitTimeout
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
 from harness.invariants.actions import AUTOMATION, MUTATING_METHODS
 from harness.procedures.plan import is_guarded
@@ -601,7 +601,7 @@ class FaultInjector(ExecutorWrapper):
         self.affected_nodes.pop(node.name, None)
         self._broken_nodes.pop(node.name, None)
         injected.inject(Fault(FaultKind.NODE_DOWN, (node.name,)))
-        cast(NodeCommands, self._lab).delete_node(node.name)
+        self._lab.delete_node(node.name)
         injected.changed, self.deleted_address = True, node.address
 
     def _revert(self, injected: InjectedFault, action: Callable[[LabExecutor], bool]) -> None:

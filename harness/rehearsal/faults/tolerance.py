@@ -12,7 +12,6 @@ from typing import TypeVar
 from harness.cluster import DATABASES, health
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.actual_state import with_lab_reports
-from harness.cluster.runs.quorum import watch_quorum
 from harness.executor import Capability, LabExecutor, WaitTimeout
 
 T = TypeVar("T")
@@ -27,7 +26,7 @@ class ToleranceWatch:
 
     def __init__(self, lab: LabExecutor) -> None:
         self._lab = lab
-        self._read_changes = watch_quorum(lab) if Capability.ORDERED_EVENTS in lab.capabilities else None
+        self._read_changes = lab.watch_quorum() if Capability.ORDERED_EVENTS in lab.capabilities else None
         self._reported = dict.fromkeys(DATABASES, Standing((), frozenset()))
         self._interval = lab.timing.poll if self._read_changes is None else CHECK_INTERVAL
 

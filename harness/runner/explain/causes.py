@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultKind
 from harness.cluster.names import CONTROLLER
-from harness.cluster.runs.pod_stops import PodStop, StopReason, read_pod_stops
+from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.cluster.runs.quorum import QuorumSample
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
@@ -77,7 +77,7 @@ class CauseFinder:
         self._unlisted_leaders = trace.unlisted_leaders
         self._samples = samples
         self._view = view
-        self._pod_stops = read_pod_stops(lab)
+        self._pod_stops = lab.pod_stops()
         views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
         self._names = {node.address: node.name for known in views if known is not None for node in known.nodes}
         fired = lab.fired() if Capability.FAULTS in lab.capabilities else ()

@@ -14,7 +14,6 @@ from harness.cluster.problem_tags import ProblemKind, SetBy
 from harness.cluster.runs.explanation import Explanation, format_clock
 from harness.cluster.runs.quorum import QuorumSample
 from harness.errors import Refused, WaitTimeout
-from harness.executor import EventLog, find_optional_method
 from harness.invariants import Violation
 from harness.invariants.base import find_invariant_id
 from harness.invariants.damage import Damage, rate_damage
@@ -58,9 +57,7 @@ class FailureExplainer:
         self._departing = observer.monitor.context.leaves
         self._joining = observer.monitor.context.comes
         self._names_step_classes = names_step_classes
-        read_lab_events = find_optional_method(observer.lab, EventLog.told)
-        lab_events = read_lab_events() if read_lab_events is not None else ()
-        self._lab_events = [event for event in lab_events if event[0] >= self._trace.started]
+        self._lab_events = [event for event in observer.lab.told() if event[0] >= self._trace.started]
         self._known_issues = find_known_issues(observer)
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:

@@ -16,7 +16,7 @@ from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.runs.pod_stops import LeaderCheckerExit
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.transfer_risk import is_release_known_to_be_affected
-from harness.executor import Capability, EventLog, find_optional_method
+from harness.executor import Capability
 from harness.invariants import Monitor
 from harness.invariants.ghost_state import ServerHistory
 from harness.invariants.procedure import WorstMargin
@@ -118,8 +118,7 @@ def find_known_issues(observer: Observer) -> KnownIssues:
     if view is None or trace is None or Capability.FAULTS not in observer.lab.capabilities:
         return KnownIssues()
     samples = monitor.get_property(WorstMargin).samples
-    read_events = find_optional_method(observer.lab, EventLog.told)
-    events = [event for event in read_events() if event[0] >= trace.started] if read_events is not None else []
+    events = [event for event in observer.lab.told() if event[0] >= trace.started]
     had_lone_leader = trace.had_lone_leader or any(
         anomaly is RaftAnomaly.LONE_LEADER for _, anomaly in monitor.anomalies.found
     )

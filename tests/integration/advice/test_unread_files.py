@@ -9,7 +9,7 @@ import pytest
 from harness.procedures import remedies
 from harness.procedures.advice import direct_fixes, returning_members
 from harness.procedures.diagnosis.conditions import wrong_values
-from harness.procedures.steps import documented
+from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
@@ -28,7 +28,7 @@ SEED = 551093700524
 @pytest.fixture(autouse=True)
 def _name_container_in_set_env(monkeypatch: pytest.MonkeyPatch) -> None:
     """WITHOUT_POD needs a rollout that stays stalled, and a change of the init containers would start a new one."""
-    monkeypatch.setattr(documented, "set_env_in_all_containers", lambda lab, *arguments: lab.set_env(*arguments))
+    monkeypatch.setattr(ExecutorWrapper, "set_env_in_all_containers", lambda lab, *arguments: lab.set_env(*arguments))
 
 
 def has_event(outcome: RunOutcome, text: str) -> bool:

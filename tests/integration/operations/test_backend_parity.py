@@ -15,7 +15,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor
+from harness.executor import Capability, Executor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
@@ -118,7 +118,9 @@ def test_kubernetes_executor_matches_simulator_executor(
 @pytest.mark.usefixtures("real_ovsdb")
 def test_restore_gives_same_result_with_both_executors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A simulated database has no rows to compare, so skip the first step and use ``Executor.restore``."""
-    monkeypatch.setattr("harness.procedures.steps.restore.can_restore_rows", lambda _executor: False)
+    monkeypatch.setattr(
+        "harness.executors.kube.executor.KubernetesExecutor.capabilities", frozenset({Capability.PORTS})
+    )
     backup = create_backup(tmp_path / "nb.backup")
     with (
         closing(SimulatedExecutor(ClusterSpec(versions=V1_13_OVS_3_1), Tape())) as native,

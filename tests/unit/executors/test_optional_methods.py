@@ -1,9 +1,9 @@
-"""Tests for the optional methods of executors, and for executors that lack them."""
+"""Tests that each backend implements the methods of its capabilities, and for file checks that do not finish."""
 
 from __future__ import annotations
 
 from contextlib import closing
-from importlib import import_module
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,29 +13,34 @@ from harness.cluster import Database
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
-from harness.executor import EventLog, FileChecks, FileContents, InitialFaults, LabResources, NorthdControl
+from harness.executor import Capability, Reply
+from harness.executors.base import ClusterExecutor
+from harness.executors.kind.executor import KindExecutor
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.executors.ovsdb.executor import OvsdbExecutor
+from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.rules.remaining_files import require_remaining_files
 from harness.procedures.steps import CheckCopy
 from harness.procedures.stop.live import check_stop_once
 from harness.runner.executor_wrapper import ExecutorWrapper
 
-PROTOCOLS = (FileChecks, FileContents, EventLog, InitialFaults, LabResources, NorthdControl)
-OPTIONAL_METHODS = {name for protocol in PROTOCOLS for name in vars(protocol) if not name.startswith("_")}
-COMMON = {"file_damage", "check_conversion", "previous_log", "control_northd", "reconnect_sb_clients"}
-LOCAL = COMMON | {"rows_aside", "told", "readdress"}
 FIRST, SECOND, _ = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[:3]
+METHODS_BY_CAPABILITY = {
+    Capability.NODE_COMMANDS: ("stop_machine", "readdress", "convert_file", "use_converted"),
+    Capability.SIMULATED_SERVERS: ("choose_leader", "retry_write", "copies"),
+    Capability.REAL_ROWS: ("restore_rows",),
+    Capability.PORTS: ("query_ports", "delete_ports", "list_port_owners"),
+}
 
 
 class ForwardingExecutor:
-    """A user's executor that forwards everything to ``lab``, except the methods in ``missing``."""
+    """A user's executor that forwards everything to ``lab``, except the methods in ``replaced``."""
 
-    def __init__(self, lab, *missing):
-        self._lab, self._missing = lab, missing
+    def __init__(self, lab, **replaced):
+        self._lab = lab
+        vars(self).update(replaced)
 
     def __getattr__(self, name):
-        if name in self._missing:
-            raise AttributeError(name)
         return getattr(self._lab, name)
 
 
@@ -49,18 +54,13 @@ def list_refusals(executor, node):
     return [check for check in check_stop_once(executor, [node]) if check.verdict == "refused"]
 
 
-@pytest.mark.parametrize(
-    ("backend", "class_name", "expected"),
-    [
-        ("sim", "SimulatedExecutor", LOCAL | {"copies", "retry_write", "choose_leader"}),
-        ("ovsdb", "OvsdbExecutor", LOCAL | {"where", "leftovers"}),
-        ("kube", "KubernetesExecutor", COMMON),
-        ("kind", "KindExecutor", COMMON | {"where"}),
-    ],
-)
-def test_backend_implements_its_optional_methods(backend, class_name, expected):
-    executor_class = getattr(import_module(f"harness.executors.{backend}.executor"), class_name)
-    assert {name for name in OPTIONAL_METHODS if hasattr(executor_class, name)} == expected
+@pytest.mark.parametrize("backend", [SimulatedExecutor, OvsdbExecutor, KindExecutor, KubernetesExecutor])
+def test_backend_implements_exactly_the_methods_of_its_capabilities(backend):
+    capabilities = backend.capabilities.fget(SimpleNamespace(_network=SimpleNamespace(supports_partitions=True)))
+    for capability, names in METHODS_BY_CAPABILITY.items():
+        for name in names:
+            is_implemented = getattr(backend, name, None) is not getattr(ClusterExecutor, name, None)
+            assert is_implemented == (capability in capabilities), name
 
 
 def test_stop_is_allowed_if_file_check_is_forwarded(simulator):
@@ -68,8 +68,8 @@ def test_stop_is_allowed_if_file_check_is_forwarded(simulator):
 
 
 @pytest.mark.parametrize("is_wrapped", [False, True])
-def test_stop_is_refused_if_executor_has_no_file_check(simulator, is_wrapped):
-    executor = ForwardingExecutor(simulator, "file_damage")
+def test_stop_is_refused_if_no_file_check_finishes(simulator, is_wrapped):
+    executor = ForwardingExecutor(simulator, file_damage=lambda *_: None)
     (refusal,) = list_refusals(ExecutorWrapper(executor) if is_wrapped else executor, FIRST)
     assert "file-not-verified" in refusal.todo
 
@@ -81,19 +81,19 @@ def test_unfinished_file_check_refuses_only_stop_of_that_node(simulator):
     assert not list_refusals(executor, SECOND)
 
 
-def test_old_member_is_given_up_only_if_executor_has_file_check(simulator):
+def test_old_member_is_given_up_only_if_file_checks_finish(simulator):
     view, old_address = simulator.view(), simulator.spec.address(FIRST)
     require_remaining_files(ForwardingExecutor(simulator), view, old_address)
     with pytest.raises(StepFailed, match=f"failed to verify the nb file on {SECOND}"):
-        require_remaining_files(ForwardingExecutor(simulator, "file_damage"), view, old_address)
+        require_remaining_files(ForwardingExecutor(simulator, file_damage=lambda *_: None), view, old_address)
 
 
-def test_copy_is_accepted_only_if_executor_has_conversion_check(simulator):
+def test_copy_is_accepted_only_if_conversion_check_passes(simulator):
     view = simulator.view()
     step = CheckCopy(Database.NB, FIRST, view.directory)
     assert step.act(ForwardingExecutor(simulator), view).ok
     with pytest.raises(StepFailed, match="cannot check the copy"):
-        step.act(ForwardingExecutor(simulator, "check_conversion"), view)
+        step.act(ForwardingExecutor(simulator, check_conversion=lambda *_: Reply(1, "cannot check the copy")), view)
 
 
 @pytest.mark.parametrize(("state", "expected"), [(FileState.UNREAD, None), (FileState.DAMAGED, "error")])

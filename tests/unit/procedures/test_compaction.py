@@ -14,7 +14,6 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.recovery.compaction import add_compaction
 from harness.procedures.remedies import diagnose
-from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.messages import mentions
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import A, B, C, Cluster, healthy
@@ -137,11 +136,6 @@ def test_step_accepts_compaction_whose_command_timed_out() -> None:
     executor.after_compaction = time_out
     run(executor)
     assert executor.nodes == [B, C, A]
-
-
-def test_step_reports_executor_that_cannot_compact() -> None:
-    assert run(ExecutorWrapper(StubExecutor(healthy(3)))).startswith("NOT COMPACTED")
-    assert not run(ExecutorWrapper(CompactingExecutor(healthy(3)))).startswith("NOT COMPACTED")
 
 
 def build_plan(*plan_steps: steps.Step) -> Plan:

@@ -14,7 +14,7 @@ import pytest
 from harness.cluster import CENTRAL, Database
 from harness.cluster.backups.restore_scripts import NOT_SENT
 from harness.errors import BadInput, Inconclusive, Refused, StepFailed
-from harness.executor import Reply
+from harness.executor import Capability, Reply
 from harness.operations.backups.restore_difference import with_comparison
 from harness.procedures.notes.outage import describe_outage
 from harness.procedures.plan import load
@@ -36,6 +36,7 @@ class FileBackedExecutor:
     """An executor whose backup of the running database is the file ``now``."""
 
     name = "ovsdb"
+    capabilities = frozenset({Capability.REAL_ROWS})
 
     def __init__(self, now):
         self.now = now
@@ -385,14 +386,16 @@ def test_offline_restore_can_be_rehearsed_with_faults(tmp_path, database):
     assert json.loads(result.stdout)["ends"]["done"] >= 6
 
 
-def test_restore_replaces_all_rows_through_executor_of_earlier_release(tmp_path):
-    class EarlierExecutor(FileBackedExecutor):
+def test_restore_replaces_all_rows_if_backend_has_no_real_rows(tmp_path):
+    class ExecutorWithoutRows(FileBackedExecutor):
+        capabilities = frozenset()
+
         def restore(self, _database, _node, path):
             self.now = path
             return Reply(0, "")
 
     view, backup = healthy(3).view(), create_backup(tmp_path / "nb.backup")
-    executor = EarlierExecutor(None)
+    executor = ExecutorWithoutRows(None)
     restore(view, str(backup), "nb").steps[2].act(ExecutorWrapper(executor), view)
     assert executor.now == backup
 

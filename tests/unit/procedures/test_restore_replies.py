@@ -12,7 +12,7 @@ from harness.cluster import Database
 from harness.cluster.backups.restore_scripts import NOT_SENT
 from harness.cluster.backups.row_difference import DatabaseRows
 from harness.errors import Inconclusive, Refused, StepFailed
-from harness.executor import Reply
+from harness.executor import Capability, Reply
 from harness.procedures.steps import restore as restore_module
 from tests.support.views import healthy
 
@@ -24,6 +24,8 @@ COMMITTED = Reply(0, "[{},{}]")
 
 class StubExecutor:
     """An executor with an empty nb. It serves ``result`` after a commit, and raises values that are errors."""
+
+    capabilities = frozenset({Capability.REAL_ROWS})
 
     def __init__(self, *replies, result=BACKUP, later_view=None):
         self.replies, self.result, self.later_view = replies, result, later_view
@@ -54,7 +56,6 @@ class StubExecutor:
 def restore(tmp_path, monkeypatch):
     """Return a function that runs the step. The stubs replace the functions that need ovsdb-tool or a real backend."""
     monkeypatch.setattr(restore_module, "check_readable", lambda _path: None)
-    monkeypatch.setattr(restore_module, "can_restore_rows", lambda _executor: True)
     monkeypatch.setattr(restore_module, "_read_backup_rows", lambda _file, _digest: BACKUP)
     monkeypatch.setattr(restore_module, "_copy_rows", lambda executor, _view, _database: executor.copy_rows())
     file = tmp_path / "nb.db"

@@ -172,7 +172,7 @@ class RecordingExecutor:
     """An executor for a cluster that never changes. It records each call, and stops the action after 20 calls."""
 
     name = "recording"
-    capabilities = frozenset(Capability)
+    capabilities = frozenset(Capability) - {Capability.REAL_ROWS, Capability.PORTS}
 
     def __init__(self, view: ClusterView) -> None:
         self._view = view
@@ -242,8 +242,6 @@ def list_commands(step: Step, view: ClusterView) -> list[str]:
 def observe_run(step: Step, view: ClusterView) -> tuple[object, ...]:
     """Return the decisions and the executor calls of ``step``, without any message text."""
     executor, has_failed = RecordingExecutor(view), False
-    if isinstance(step, steps.CompactLog | steps.ReconnectAgents):
-        executor.inner = None  # The step looks for its method behind any wrappers.
     is_blocked = step.blocked(view) is not None
     # An action may rely on a leader, but the other preconditions would only hide the arguments that it uses.
     if not is_blocked or all(map(view.leader, Database)):

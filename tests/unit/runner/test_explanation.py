@@ -15,7 +15,7 @@ from ci.pinned import V1_16_2
 from harness import Plan, executors, scenario
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.runs.pod_stops import StopReason, read_pod_stops
+from harness.cluster.runs.pod_stops import StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused, StepFailed
 from harness.procedures import guarded, steps
@@ -90,9 +90,9 @@ def lab():
     ids=lambda value: value.value if isinstance(value, StopReason) else "",
 )
 def test_lab_reports_why_pod_stopped(lab, change, reason) -> None:
-    earlier = len(read_pod_stops(lab))
+    earlier = len(lab.pod_stops())
     change(lab)
-    assert lab.wait(lambda: read_pod_stops(lab)[earlier:], 300, "a pod to stop")[0].reason is reason
+    assert lab.wait(lambda: lab.pod_stops()[earlier:], 300, "a pod to stop")[0].reason is reason
 
 
 def test_quorum_loss_is_traced_to_rollout_and_earlier_kick() -> None:

@@ -11,15 +11,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import (
-    AllContainers,
-    BackupRestores,
-    ElectionTimers,
-    Executor,
-    LabExecutor,
-    LogCompaction,
-    NodeCommands,
-)
+from harness.executor import Executor, LabExecutor, RowAccess
 from harness.executors import create
 from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
@@ -28,8 +20,8 @@ from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
 from tests.support.cli import OLD_NODE
 
-HARMLESS = {"backup"}
-"""Methods that are listed with the mutations but do not change the cluster."""
+UNMONITORED = {"control_northd", "reconnect_sb_clients"}
+"""The changes on which no property depends."""
 
 
 def methods(protocol: type) -> list[str]:
@@ -37,7 +29,7 @@ def methods(protocol: type) -> list[str]:
 
 
 def test_wrapper_forwards_every_executor_method() -> None:
-    for name in (*methods(Executor), *methods(LabExecutor), *methods(NodeCommands)):
+    for name in (*methods(Executor), *methods(LabExecutor), *methods(RowAccess)):
         assert name in vars(ExecutorWrapper), f"ExecutorWrapper has no {name}"
 
 
@@ -46,14 +38,9 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
     names = methods(Executor)
     changes = {
         *names[names.index("kick") : names.index("wait")],
-        *methods(NodeCommands),
-        *methods(BackupRestores),
-        "delete_ports",
-        *methods(ElectionTimers),
-        *methods(LogCompaction),
-        *methods(AllContainers),
-        "reconnect_agents",
-    } - HARMLESS
+        *("stop_machine", "convert_file", "use_converted"),
+        *("restore_rows", "delete_ports"),
+    } - UNMONITORED
     intercepted: list[str] = []
 
     class Listener(ExecutorWrapper):
@@ -71,7 +58,7 @@ def test_every_mutating_method_is_intercepted_and_known_to_invariants() -> None:
         )
     assert changes == {*MUTATING_METHODS}
     # Faults and properties treat both ways to set a variable alike.
-    expected = ["set_env" if name in methods(AllContainers) else name for name in changes]
+    expected = ["set_env" if name == "set_env_in_all_containers" else name for name in changes]
     assert intercepted == expected
 
 

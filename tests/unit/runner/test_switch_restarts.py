@@ -15,7 +15,7 @@ from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, Plan, Tape, run, scenario
 from harness.cluster import ClusterView
 from harness.cluster.kube_objects import parse_pod
-from harness.cluster.ovs_restart.counting import RestartCounter, SwitchRestarts, watch_switches
+from harness.cluster.ovs_restart.counting import RestartCounter, SwitchRestarts
 from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded, steps
@@ -81,7 +81,7 @@ def test_measurement_matches_forecast_and_sampled_pods(
             lab.kube.clock.call_later(0.1, sample)
 
         sample()
-        read = watch_switches(lab)
+        read = lab.watch_switches()
         run(lab, build_plan(plan_steps))
         lab.sleep(200)
         replaced = [pod for pod in before.pods_of("ovs") if pod.node in live and pod.name not in lab.kube.pods]
@@ -95,7 +95,7 @@ def test_measurement_matches_forecast_and_sampled_pods(
 def test_reboot_during_rollout_is_not_counted_as_missing_handover(
     lab: SimulatedExecutor, delay: int, downtime: int
 ) -> None:
-    read = watch_switches(lab)
+    read = lab.watch_switches()
     SET_ADDRESSES.act(lab, lab.view())
     lab.sleep(delay)
     assert lab.inject(Fault(FaultKind.NODE_DOWN, (NODES[0],)))
@@ -139,7 +139,7 @@ def test_kube_backend_counts_restarts_only_if_polls_show_them(
     if is_large:
         monkeypatch.setattr(list_cache, "MAX_UNCACHED_NODES", len(NODES) - 1)
     kube = connect_kube_executor(lab, tmp_path, monkeypatch)
-    read = watch_switches(kube)
+    read = kube.watch_switches()
     assert read() is None
     SET_ADDRESSES.act(lab, kube.view())
     if deletes:
@@ -178,10 +178,6 @@ def test_poll_counts_handover_only_if_new_pod_predates_deletion(
     counter.record_poll(view.nodes, [old], view.workloads)
     counter.record_poll(view.nodes, pods, view.workloads)
     assert counter.read() == expected
-
-
-def test_restarts_are_unknown_for_executor_without_watch() -> None:
-    assert watch_switches(object())() is None
 
 
 def resize_daemonset(view: ClusterView, nodes: int, **fields: object) -> ClusterView:
