@@ -4,7 +4,7 @@ from __future__ import annotations
 
 OLD_NODE = "kube-ovn-control-plane2"
 THIRD, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
-LOST = f"--begin node-loss@{OLD_NODE} --begin node-loss@{THIRD}"
+LOST = f"--initial-fault node-loss@{OLD_NODE} --initial-fault node-loss@{THIRD}"
 NEW = "--kubernetes 1.28 --kube-ovn v1.14.0 --ovs 3.5"
 PLANS = {
     "49d622e": {
@@ -20,17 +20,17 @@ PLANS = {
     },
     "56302ce": {
         "remove-from-kubernetes": f"remove {OLD_NODE} --from-kubernetes",
-        "replace-a-dead-one": f"replace {OLD_NODE} --with {SPARE} --begin node-loss@{OLD_NODE}",
-        "readdress": f"readdress {OLD_NODE} --begin new-address@{OLD_NODE}",
-        "repair": f"repair {OLD_NODE} --begin nb-deleted@{OLD_NODE}",
-        "repair-an-empty-one": f"repair {OLD_NODE} --begin wipe@{OLD_NODE}",
-        "repair-a-kicked-one": f"repair {OLD_NODE} --begin kicked@{OLD_NODE}",
+        "replace-a-dead-one": f"replace {OLD_NODE} --with {SPARE} --initial-fault node-loss@{OLD_NODE}",
+        "readdress": f"readdress {OLD_NODE} --initial-fault new-address@{OLD_NODE}",
+        "repair": f"repair {OLD_NODE} --initial-fault nb-deleted@{OLD_NODE}",
+        "repair-an-empty-one": f"repair {OLD_NODE} --initial-fault wipe@{OLD_NODE}",
+        "repair-a-kicked-one": f"repair {OLD_NODE} --initial-fault kicked@{OLD_NODE}",
         "recover": f"recover --gone {OLD_NODE} --gone {THIRD} {LOST}",
         "restore": "restore nb.backup",
-        "documented-repair": f"repair {OLD_NODE} --procedure documented --begin nb-deleted@{OLD_NODE}",
+        "documented-repair": f"repair {OLD_NODE} --procedure documented --initial-fault nb-deleted@{OLD_NODE}",
         "documented-recover": f"recover --procedure documented {LOST}",
     },
-    "c1bc667d": {"remove-and-mend": f"remove {OLD_NODE} --mend --members 5 --begin kicked@{OLD_NODE}"},
+    "c1bc667d": {"remove-and-mend": f"remove {OLD_NODE} --reconcile --members 5 --initial-fault kicked@{OLD_NODE}"},
     "10adf100": {},
     "ea76eb52": {},
     "8a8cce71": {},

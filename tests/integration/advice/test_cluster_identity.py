@@ -272,7 +272,7 @@ def test_cluster_check_in_printed_commands_does_not_affect_lint_or_rehearsal(tmp
     results = []
     for text in (printed, without_check):
         path.write_text(text)
-        results.append((ovnswap("lint", str(path)).stdout, ovnswap("rehearse", str(path), "--calm").exit_code))
+        results.append((ovnswap("lint", str(path)).stdout, ovnswap("rehearse", str(path), "--no-faults").exit_code))
     assert results[0] == results[1]
 
 

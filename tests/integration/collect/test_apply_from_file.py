@@ -100,7 +100,7 @@ def test_rehearse_collects_state_of_real_cluster_and_rehearses_in_simulator(
     monkeypatch.setenv("XDG_STATE_HOME", str(kubectl.path))
     monkeypatch.setenv("PATH", f"{kubectl.path / 'bin'}:{os.environ['PATH']}")
     with serve_cluster(lab, kubectl) as options:
-        result = ovnswap("rehearse", "remove", "n2", "--calm", *options)
+        result = ovnswap("rehearse", "remove", "n2", "--no-faults", *options)
     assert result.exit_code == ExitCode.OK, result.output
     (saved_file,) = (kubectl.path / "ovnswap" / "clusters").iterdir()
     assert re.search(rf"(?m)^on: sim\b.*{re.escape(str(saved_file))}", result.stderr)

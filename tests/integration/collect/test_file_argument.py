@@ -39,7 +39,7 @@ def test_commands_accept_cluster_file_as_argument() -> None:
         ("status", "--from", *file),
         ("plan", "remove", OLD_NODE, *file),
         ("lint", str(PAGE / "remove.txt"), *file, "--node", OLD_NODE),
-        ("rehearse", "remove", OLD_NODE, *file, "--calm"),
+        ("rehearse", "remove", OLD_NODE, *file, "--no-faults"),
     ]
     for arguments in commands:
         result = ovnswap(*arguments)

@@ -58,7 +58,7 @@ def test_correct_runbook_passes_every_stage():
 def test_event_log_explains_version_specific_quorum_loss():
     """In Kube-OVN v1.15.9, the leader deletes its database if a member is kicked before NODE_IPS is updated."""
     output = ovnswap(
-        "rehearse", str(OPERATOR_RUNBOOKS / "replace.zh.md"), "--as-is", "--calm", "--kube-ovn", "v1.15.9"
+        "rehearse", str(OPERATOR_RUNBOOKS / "replace.zh.md"), "--as-is", "--no-faults", "--kube-ovn", "v1.15.9"
     ).stdout
     assert re.search(r"leader.checker.*\bnb\b\D+2\D+3\D+NODE_IPS", output)
 
@@ -85,7 +85,7 @@ def test_gate_runs_procedure_selected_by_verb_option_on_cluster_inferred_from_ru
 
 def test_example_runbook_is_adapted_to_larger_cluster(tmp_path):
     (path := tmp_path / "page.md").write_bytes(build_page("english.md").encode())
-    options = ("--as-is", "--verb", "remove", "--members", "5", "--node", "kube-ovn-control-plane4", "--calm")
+    options = ("--as-is", "--verb", "remove", "--members", "5", "--node", "kube-ovn-control-plane4", "--no-faults")
     result = ovnswap("rehearse", str(path), *options)
     assert "NODE_IPS=172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.7" in result.stdout
     assert (result.exit_code, "--replicas=4" in result.stdout) == (0, True), result.stdout

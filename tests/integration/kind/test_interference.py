@@ -132,7 +132,7 @@ def test_rollback_bootstraps_no_second_cluster_while_new_node_leads(
             run.kill()
             break
     transfer_leadership_to(fresh_lab, spare)
-    result = operator.type("abort", "--back", "--yes")
+    result = operator.type("abort", "--rollback", "--yes")
     ovn_record(said=result.err, printed=result.out, stall=client.history().longest_stall(Database.NB))
     assert result.code == ExitCode.OK, result.err
     assert_ended(fresh_lab, replace(plan, old=plan.new, new=plan.old), client.history())

@@ -187,7 +187,7 @@ def test_apply_survives_token_rotation_and_records_no_credential(
 
         monkeypatch.setattr(executor.KubernetesExecutor, "backup", revoke_and_back_up)
         cluster = ("--backend", "kube", "--context", CONTEXT, "--allow-cluster", lab.server.cluster_uid())
-        result = ovnswap("apply", "remove", lab.cluster.spec.node_names()[2], *cluster, "--yes", "--no-writes")
+        result = ovnswap("apply", "remove", lab.cluster.spec.node_names()[2], *cluster, "--yes", "--no-write-probe")
         assert result.exit_code in (ExitCode.REFUSED, ExitCode.NEEDS_ATTENTION), result.output
         records = [path for path in (tmp_path / "state").rglob("*") if path.is_file()]
         assert {".jsonl", ".backup"} <= {path.suffix for path in records}

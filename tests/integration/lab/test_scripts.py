@@ -144,7 +144,7 @@ def test_script_gets_same_verdict_in_sandbox_and_in_rehearsal(name: str, is_corr
     path = LITERAL / f"{name}.sh"
     run = script_run.run_script(path, script_run.infer_program_cluster(path, SPEC))
     assert (not run.failures) == is_correct, run.output
-    rehearsal = ovnswap("rehearse", str(path), "--calm")
+    rehearsal = ovnswap("rehearse", str(path), "--no-faults")
     assert (rehearsal.exit_code == 0) == is_correct, rehearsal.output
 
 
@@ -291,7 +291,7 @@ def test_script_starts_with_initial_faults_applied(tmp_path: Path) -> None:
 
 def test_initial_fault_is_validated_against_inferred_nodes(tmp_path: Path) -> None:
     document = write_script(tmp_path, "kubectl ko nb status\nkubectl label node cp2 kube-ovn/role-\n")
-    result = ovnswap("rehearse", str(document), "--calm", "--begin", "node-loss@nowhere")
+    result = ovnswap("rehearse", str(document), "--no-faults", "--initial-fault", "node-loss@nowhere")
     assert mentions(error_message(result), "--initial-fault node-loss@nowhere")
     assert mentions(error_message(result).partition(" -> ")[2], "cp2")
 

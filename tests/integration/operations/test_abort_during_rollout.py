@@ -78,11 +78,11 @@ def test_rollback_makes_returning_node_voter_before_kick_despite_outdated_pod_te
 
 def test_rollback_does_not_bootstrap_second_cluster_while_new_node_is_leader(lab, tmp_path, monkeypatch):
     """A pod of the old template would find no leader in its NODE_IPS and would bootstrap a second cluster."""
-    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
     clusters = {(database, lab.view().cluster_id(database)) for database in DATABASES}
     operators.killed_at("roll pod 2 of 3", "apply", "replace", A, "--with", D, *flags)
     transfer_leadership_to(lab, D)
-    undone = operators.type("abort", "--back", *flags)
+    undone = operators.type("abort", "--rollback", *flags)
     assert undone.exit_code == 0, undone.output
     assert members(lab) == {A, B, C}
     assert {(db, status.cluster_id) for db in DATABASES for _, status in lab.view().statuses(db)} == clusters
@@ -116,14 +116,14 @@ def test_rollout_deletes_predicted_pod_if_outdated_pods_have_two_replica_sets(la
 
 
 def test_rollback_continues_after_repair_of_rejoined_node(lab, tmp_path, monkeypatch):
-    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
     operators.killed_at("confirm NODE_IPS", "apply", "replace", C, "--with", D, *flags)
-    operators.killed_at("clear the files", "abort", "--back", *flags)
+    operators.killed_at("clear the files", "abort", "--rollback", *flags)
     for kind in (FaultKind.WIPE, FaultKind.CRASH):
         lab.inject(Fault(kind, (C,)))
     lab.sleep(120)
     assert "ovnswap: failed: " in operators.type("apply", "repair", C, *flags).output
-    undone = operators.type("abort", "--back", *flags)
+    undone = operators.type("abort", "--rollback", *flags)
     assert undone.exit_code == 0, undone.output
     assert members(lab) == {A, B, C}
 
@@ -146,7 +146,7 @@ def test_later_run_closes_unfinished_run_only_if_it_takes_over_same_change(chang
 
 
 def test_resumed_run_pauses_rollout_again_after_external_unpause(lab, tmp_path, monkeypatch):
-    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+    operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
     operators.killed_at("from sb", "apply", "replace", C, "--with", D, *flags)
     unpause = {"spec": {"paused": None}}
     operators.before("label_node", lambda: lab.kube.store.patch("Deployment", "kube-system", CENTRAL, unpause))

@@ -52,7 +52,7 @@ def test_plan_is_refused_until_suggested_strategy_patch_is_applied(
 @pytest.mark.parametrize("procedure", ["guarded", "documented"])
 def test_apply_changes_nothing_with_unsafe_strategy(operators: Operators, procedure: str) -> None:
     set_strategy(operators, 0, 2)
-    result = operators.type("apply", "remove", OLD, "--procedure", procedure, "--yes", "--no-writes")
+    result = operators.type("apply", "remove", OLD, "--procedure", procedure, "--yes", "--no-write-probe")
     assert result.exit_code == ExitCode.REFUSED
     assert len(operators.lab.view().labelled()) == 3
 

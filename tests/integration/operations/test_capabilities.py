@@ -17,7 +17,7 @@ from tests.support.operations.backend_adapter import LabApi, connect_kube_execut
 pytestmark = pytest.mark.slow
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
-APPLY = ("--yes", "--no-writes")
+APPLY = ("--yes", "--no-write-probe")
 RECOVER = ("recover", "--gone", B, "--gone", C)
 
 

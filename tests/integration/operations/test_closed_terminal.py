@@ -23,7 +23,7 @@ from tests.support.views import healthy
 pytestmark = pytest.mark.slow
 
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
-REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")
+REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-write-probe")
 
 
 @pytest.fixture(autouse=True)

@@ -133,6 +133,8 @@ def test_resume_waits_until_exec_works_again(
     everywhere: bool,
 ) -> None:
     (follower,) = {A, B} - {lab.view().leader(database)[0] for database in DATABASES}
-    block_exec().killed_at("scale", "apply", "remove", C, "--yes", "--no-writes")
-    result = block_exec(*((A, B, C) if everywhere else (follower,)), seconds=20).type("resume", "--yes", "--no-writes")
+    block_exec().killed_at("scale", "apply", "remove", C, "--yes", "--no-write-probe")
+    result = block_exec(*((A, B, C) if everywhere else (follower,)), seconds=20).type(
+        "resume", "--yes", "--no-write-probe"
+    )
     assert result.exit_code == ExitCode.OK, result.output

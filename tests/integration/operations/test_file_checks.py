@@ -14,7 +14,7 @@ from harness.errors import ExitCode
 pytestmark = pytest.mark.slow
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
-APPLY = ("--yes", "--no-writes")
+APPLY = ("--yes", "--no-write-probe")
 GAP = "/etc/ovn/ovnsb_db.db: record 9 with index 61 skips past expected index 58"
 
 

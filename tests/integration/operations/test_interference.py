@@ -339,9 +339,9 @@ def test_run_moves_leadership_to_node_in_ovn_db_ips_before_it_stops(operators: O
             lab.kube.store.patch("Deployment", "kube-system", name, patch, manager="helm")
         done.append(lab.view().leader(Database.NB)[0])
 
-    operators.killed_at("to be NotReady", "apply", "replace", old, "--with", new, "--yes", "--no-writes")
+    operators.killed_at("to be NotReady", "apply", "replace", old, "--with", new, "--yes", "--no-write-probe")
     operators.before("scale", upgrade)
-    output = operators.type("resume", "--yes", "--no-writes").output
+    output = operators.type("resume", "--yes", "--no-write-probe").output
     assert re.search(r"\bhelm\b.*generation", output)
     assert re.search(r"STALL: .*kube-ovn-controller cannot write", output)
     assert done[0] == new

@@ -120,7 +120,7 @@ def test_run_stops_if_lock_was_taken_over_during_suspend(operators: Operators, m
         monkeypatch.setattr(lease, "_monotonic_time", lambda: operators.lab.now() + 3600.0)
 
     operators.before("set_env", sleep)
-    result = operators.type(*REPLACE, "--no-writes")
+    result = operators.type(*REPLACE, "--no-write-probe")
     assert result.exit_code == ExitCode.NEEDS_ATTENTION, result.output
     assert mentions(error_message(result), "kube-colleague", "ovnswap lock show")
     assert operators.lab.view().node_ips == ("172.18.0.3", "172.18.0.4", "172.18.0.5"), "NODE_IPS must be unchanged"

@@ -154,5 +154,5 @@ def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, mo
     monkeypatch.setattr(apply, "replan", lambda *args, **options: second() or plan(*args, **options))
     for change in ("scale", "label_node"):
         operators.before(change, second)
-    first = operators.type("apply", "remove", "kube-ovn-control-plane3", "--yes", "--no-writes")
+    first = operators.type("apply", "remove", "kube-ovn-control-plane3", "--yes", "--no-write-probe")
     assert (first.exit_code, codes) == (ExitCode.OK, [ExitCode.LOCKED] * 3), first.output

@@ -60,7 +60,7 @@ def test_status_reports_missing_file_and_its_repair_restores_it(operators, node,
     assert result.exit_code == ExitCode.REFUSED
     assert (finding["hosts"], finding["databases"]) == ([operators.lab.view().node(node).address], [database.value])
     assert operators.type("plan", *read_plan_command(finding)).exit_code == ExitCode.OK
-    applied = operators.type("apply", *read_plan_command(finding), "--yes", "--no-writes")
+    applied = operators.type("apply", *read_plan_command(finding), "--yes", "--no-write-probe")
     assert applied.exit_code == ExitCode.OK, applied.output
     assert database.file in operators.lab.files(node).names
     assert operators.type("status", "--exit-code").exit_code == ExitCode.OK
@@ -110,7 +110,7 @@ def test_check_stop_advises_repair_that_allows_stop(operators, stopping):
     result = operators.type("check", "stop", stopping, "-o", "json")
     (refusal,) = select_findings(result)
     assert (result.exit_code, read_plan_command(refusal)) == (ExitCode.REFUSED, ["repair", B])
-    assert operators.type("apply", *read_plan_command(refusal), "--yes", "--no-writes").exit_code == ExitCode.OK
+    assert operators.type("apply", *read_plan_command(refusal), "--yes", "--no-write-probe").exit_code == ExitCode.OK
     operators.lab.sleep(60)
     assert operators.type("check", "stop", stopping).exit_code == ExitCode.OK
 

@@ -195,9 +195,10 @@ def assert_unharmed(lab: SimulatedExecutor, interference: object, *, has_finishe
 def test_killed_run_is_resumed_or_rolled_back_despite_interference(
     search, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    command = search.cycle("command", ["resume", "abort --back"])
+    # The stored states have the option's name from the time when they were recorded.
+    command = search.cycle("command", ["resume", "abort --back"]).replace("--back", "--rollback")
     interfere = KINDS[search.cycle("interference", list(KINDS))]
-    flags, undo, prepare = ("--yes", "--no-writes"), [], apply.acquire_lock
+    flags, undo, prepare = ("--yes", "--no-write-probe"), [], apply.acquire_lock
     members, verb, node, spare = search.rng.choice((*CHANGES, (5, "replace", f"{NODE}5", f"{NODE}6")))
     with closing(SimulatedExecutor(ClusterSpec(members=members, spares=1, versions=RECENT))) as lab:
         operators, request = Operators(lab, tmp_path, monkeypatch), PlanRequest("guarded", verb, node, spare)
@@ -257,7 +258,7 @@ def test_suggested_commands_fix_second_cluster_bootstrapped_during_run(
 ) -> None:
     """The first node leads nb when it loses its disk, so its start script finds no leader to join."""
     with closing(SimulatedExecutor(ClusterSpec(members=5, spares=1, versions=RECENT))) as lab:
-        operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-writes")
+        operators, flags = Operators(lab, tmp_path, monkeypatch), ("--yes", "--no-write-probe")
         if command[0] == "repair":
             wipe(lab, command[1])
             lab.sleep(120.0)

@@ -70,7 +70,7 @@ def test_resume_finishes_killed_run(operators: Operators, step: str) -> None:
 @pytest.mark.parametrize("step", KILL_POINTS)
 def test_rollback_restores_members_after_killed_run(operators: Operators, step: str) -> None:
     operators.killed_at(step, *REPLACE)
-    undone = operators.type("abort", "--back", "--yes")
+    undone = operators.type("abort", "--rollback", "--yes")
     assert undone.exit_code == ExitCode.OK, undone.output
     assert members(operators) == {FIRST, OLD, THIRD}
 
@@ -207,13 +207,13 @@ def test_rollback_is_rejected_if_old_node_was_deleted() -> None:
 
 def kill_during_rollback(operators: Operators, step: str) -> None:
     operators.killed_at("from sb", *REPLACE)
-    operators.killed_at(step, "abort", "--back", "--yes")
+    operators.killed_at(step, "abort", "--rollback", "--yes")
 
 
 def test_interrupted_rollback_is_finished_by_same_command(operators: Operators) -> None:
     kill_during_rollback(operators, "confirm NODE_IPS")
     operators.killed_at("back up sb", "resume", "--yes")  # This resumes the rollback, not the original change.
-    done = operators.type("abort", "--back", "--yes")
+    done = operators.type("abort", "--rollback", "--yes")
     assert done.exit_code == ExitCode.OK, done.output
     assert "resuming the rollback: " in done.stderr
     assert members(operators) == {FIRST, OLD, THIRD}
@@ -245,7 +245,7 @@ def test_rollback_is_refused_if_old_node_is_down(operators: Operators) -> None:
     lab.wait(lambda: not lab.view().node(OLD).ready, 120, "the node to be NotReady")
     operators.killed_at("unlabel", *REPLACE)
     before = lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)
-    refused = operators.type("abort", "--back", "--yes")
+    refused = operators.type("abort", "--rollback", "--yes")
     assert refused.exit_code == ExitCode.REFUSED, refused.output
     assert mentions(error_message(refused).partition(" -> ")[2], OLD, "ovnswap abort --rollback", "ovnswap resume")
     assert (lab.view().node_ips, health.member_hosts(lab.view(), Database.NB)) == before

@@ -52,7 +52,7 @@ def test_commands_do_not_import_recorded_procedure(interrupted: Operators) -> No
     assert f"ovnswap resume --procedure {PROCEDURE}" in interrupted.type("status").stdout
     assert interrupted.type("verify").exit_code == ExitCode.FAILED
     (journal,) = interrupted.state.rglob("*.jsonl")
-    for command in (("resume",), ("resume", str(journal)), ("abort",), ("abort", "--back")):
+    for command in (("resume",), ("resume", str(journal)), ("abort",), ("abort", "--rollback")):
         result = interrupted.type(*command, "--yes")
         assert result.exit_code == ExitCode.USAGE
         assert f"--procedure {PROCEDURE}" in result.stderr
@@ -73,6 +73,6 @@ def test_resume_rejects_python_procedure_for_different_operation(interrupted: Op
 
 
 def test_abort_back_restores_members(interrupted: Operators) -> None:
-    result = interrupted.type("abort", "--back", "--procedure", PROCEDURE, "--yes")
+    result = interrupted.type("abort", "--rollback", "--procedure", PROCEDURE, "--yes")
     assert result.exit_code == ExitCode.OK, result.output
     assert member_counts(interrupted) == [3, 3]

@@ -12,7 +12,7 @@ from tests.support.operations.operators import Operators
 pytestmark = pytest.mark.slow
 
 OLD, SPARE = "kube-ovn-control-plane2", "kube-ovn-control-plane4"
-REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-writes")
+REPLACE = ("apply", "replace", OLD, "--with", SPARE, "--yes", "--no-write-probe")
 ANNOTATION = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.MIN_READY_SECONDS]
 
 
@@ -62,16 +62,16 @@ def test_printed_commands_save_and_restore_min_ready_seconds(operators: Operator
 
 def test_apply_restores_min_ready_seconds_longer_than_step_timeout(operators: Operators) -> None:
     configure(operators, 700)
-    assert operators.type("apply", "remove", OLD, "--yes", "--no-writes").exit_code == ExitCode.OK
+    assert operators.type("apply", "remove", OLD, "--yes", "--no-write-probe").exit_code == ExitCode.OK
     assert read_state(operators) == (700, None)
 
 
-@pytest.mark.parametrize("command", [("resume",), ("abort", "--back")])
+@pytest.mark.parametrize("command", [("resume",), ("abort", "--rollback")])
 @pytest.mark.parametrize("step", ["pause ovn-central", "roll pod 2 of"])
 def test_interrupted_run_restores_min_ready_seconds(operators: Operators, step: str, command: tuple) -> None:
     configure(operators, 45)
     operators.killed_at(step, *REPLACE)
     assert read_state(operators) == (30, "45")
-    result = operators.type(*command, "--yes", "--no-writes")
+    result = operators.type(*command, "--yes", "--no-write-probe")
     assert result.exit_code == ExitCode.OK, result.output
     assert read_state(operators) == (45, None)

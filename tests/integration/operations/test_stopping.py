@@ -91,7 +91,7 @@ def test_max_stall_option_stops_run_only_after_databases_have_leader_again() -> 
 
 def test_stop_on_option_stops_lab_run_after_quorum_loss() -> None:
     arguments = ("apply", "remove", OLD_NODE, "--procedure", "documented", "--accept-stall", "--pace", "15", *SIM)
-    result = ovnswap(*arguments, "--stop-on", "no-majority")
+    result = ovnswap(*arguments, "--stop-on", "quorum-loss")
     assert re.search(r"(?m)^stopping: .*\b[ns]b\b.*\b(majority|quorum)\b.*\bstep \d+", result.stderr)
 
 

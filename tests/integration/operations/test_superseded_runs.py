@@ -1,4 +1,4 @@
-"""``resume`` and ``abort --back`` do not act on a run that a later run has superseded."""
+"""``resume`` and ``abort --rollback`` do not act on a run that a later run has superseded."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_abort_back_does_not_remove_member_added_by_superseded_run(operators: Op
         "annotations": {run_record.ANNOTATION: run_record.dump([OPEN, later])},
     }
     operators.lab.kube.store.create(kind, namespace, {"kind": kind, "metadata": metadata, "spec": {}})
-    result = operators.type("abort", "--back", "--yes", "--no-writes", "--accept-stall")
+    result = operators.type("abort", "--rollback", "--yes", "--no-write-probe", "--accept-stall")
     assert result.exit_code == ExitCode.USAGE, result.output
     assert len(health.all_member_hosts(operators.lab.view())) == 3
 

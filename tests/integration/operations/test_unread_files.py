@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 A, B, C, D = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3, 4))
 NB = Database.NB
-APPLY = ("--yes", "--no-writes")
+APPLY = ("--yes", "--no-write-probe")
 
 
 def kill_program(monkeypatch, program: str, argument: str, is_affected) -> list[str]:

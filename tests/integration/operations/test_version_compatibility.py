@@ -72,8 +72,8 @@ def test_apply_shows_log_of_restarting_pod_and_status_names_cause(operators: Ope
     [
         (REPLACE, ("resume",), {SECOND, THIRD, SPARE}),
         (REMOVE, ("resume",), {SECOND, THIRD}),
-        (REPLACE, ("abort", "--back"), {LEADER, SECOND, THIRD}),
-        (REMOVE, ("abort", "--back"), {LEADER, SECOND, THIRD}),
+        (REPLACE, ("abort", "--rollback"), {LEADER, SECOND, THIRD}),
+        (REMOVE, ("abort", "--rollback"), {LEADER, SECOND, THIRD}),
     ],
 )
 def test_run_with_crash_looping_member_is_resumed_or_rolled_back(

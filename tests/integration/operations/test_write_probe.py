@@ -215,11 +215,11 @@ def test_apply_reports_probe_result_and_removes_its_key(operators: Operators) ->
 
 
 def test_no_write_probe_option_disables_probe_and_conflicts_with_max_stall(operators: Operators) -> None:
-    result = operators.type(*REPLACE, "--no-writes")
+    result = operators.type(*REPLACE, "--no-write-probe")
     assert result.exit_code == ExitCode.OK, result.output
     assert "client:" not in result.stdout
     assert operators.rows.writes == 0
-    refused = operators.type(*REPLACE, "--no-writes", "--max-stall", "9")
+    refused = operators.type(*REPLACE, "--no-write-probe", "--max-stall", "9")
     assert refused.exit_code == ExitCode.USAGE
     assert mentions(error_message(refused), "--max-stall", "--no-write-probe")
 

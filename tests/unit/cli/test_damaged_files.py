@@ -80,7 +80,7 @@ def test_status_rejects_yaml_alias_bomb(tmp_path: Path) -> None:
 
 
 def test_rehearse_rejects_schedule_with_huge_number() -> None:
-    result = ovnswap("rehearse", "remove", OLD_NODE, "--tape", f"tape/1; random {'9' * 5000}")
+    result = ovnswap("rehearse", "remove", OLD_NODE, "--replay-schedule", f"tape/1; random {'9' * 5000}")
     assert len(error_message(result)) < 200
     assert result.exit_code == ExitCode.USAGE
 

@@ -26,14 +26,14 @@ REMOVE = ("rehearse", "remove", OLD_NODE)
 @pytest.mark.parametrize(
     ("options", "releases"),
     [
-        ("--calm", CURRENT_RELEASES),
-        ("--calm --kubernetes 1.30", CURRENT_RELEASES.replace(KUBERNETES, "Kubernetes 1.30")),
-        ("--calm --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", OLD_RELEASES),
-        ("--calm --kube-ovn v1.14.20", f"{KUBERNETES}, Kube-OVN v1.14.20, OVS 3.3.5"),
-        ("--calm --seed 7", CURRENT_RELEASES),
+        ("--no-faults", CURRENT_RELEASES),
+        ("--no-faults --kubernetes 1.30", CURRENT_RELEASES.replace(KUBERNETES, "Kubernetes 1.30")),
+        ("--no-faults --kubernetes 1.20 --kube-ovn v1.13.15 --ovs 3.1", OLD_RELEASES),
+        ("--no-faults --kube-ovn v1.14.20", f"{KUBERNETES}, Kube-OVN v1.14.20, OVS 3.3.5"),
+        ("--no-faults --seed 7", CURRENT_RELEASES),
         ("--at 2:after:crash@kube-ovn-control-plane", CURRENT_RELEASES),
-        ("--tape 'tape/2; happy'", CURRENT_RELEASES),
-        ("--tape 'tape/1; happy'", OLD_RELEASES),
+        ("--replay-schedule 'tape/2; happy'", CURRENT_RELEASES),
+        ("--replay-schedule 'tape/1; happy'", OLD_RELEASES),
     ],
 )
 def test_rehearsal_and_its_replay_command_use_same_software_versions(options: str, releases: str) -> None:
@@ -48,7 +48,7 @@ def save_plan(path: Path, *options: str) -> str:
     return str(path)
 
 
-@pytest.mark.parametrize("command", ["rehearse --calm", "apply --backend sim"])
+@pytest.mark.parametrize("command", ["rehearse --no-faults", "apply --backend sim"])
 def test_saved_plan_supplies_software_versions_for_lab(tmp_path: Path, command: str) -> None:
     name, *more = command.split()
     plan = save_plan(tmp_path / "plan.json", "--kubernetes", "1.30", "--ovs", "3.5")
@@ -60,7 +60,7 @@ def test_saved_plan_supplies_software_versions_for_lab(tmp_path: Path, command: 
 @pytest.mark.parametrize("name", ["plan.md", "plan.sh"])
 def test_export_supplies_software_versions_for_lab(tmp_path: Path, name: str) -> None:
     path = save_plan(tmp_path / name, "--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
-    result = ovnswap("rehearse", path, "--calm")
+    result = ovnswap("rehearse", path, "--no-faults")
     assert result.exit_code == 0, result.stderr
     assert OLD_RELEASES in result.stderr
 
@@ -69,7 +69,7 @@ def test_export_supplies_software_versions_for_lab(tmp_path: Path, name: str) ->
 def test_saved_plan_with_invalid_releases_is_rejected(tmp_path: Path, lab: object) -> None:
     path = Path(save_plan(tmp_path / "plan.json"))
     path.write_text(json.dumps(json.loads(path.read_text()) | {"lab": lab}))
-    assert mentions(error_of(ovnswap("rehearse", str(path), "--calm"), BadInput).seen, path)
+    assert mentions(error_of(ovnswap("rehearse", str(path), "--no-faults"), BadInput).seen, path)
 
 
 def test_current_releases_decide_gate_for_procedure_and_export(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

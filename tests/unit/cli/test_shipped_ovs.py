@@ -119,7 +119,7 @@ def test_gate_keeps_configured_ovs_unless_it_is_for_other_release(
         ("lab --seed 7 --kube-ovn v1.14.31 -- true", SHIPPED_OVS),
         (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --at 2:after:crash@{OLD_NODE}", SHIPPED_OVS),
         (f"rehearse remove {OLD_NODE} --kube-ovn v1.14.31 --replay-schedule '{DEFAULT_SCHEDULE}'", SHIPPED_OVS),
-        ("rehearse remove.json --kube-ovn v1.14.31 --seed 7 --calm", SHIPPED_OVS),
+        ("rehearse remove.json --kube-ovn v1.14.31 --seed 7 --no-faults", SHIPPED_OVS),
         ("lab --kube-ovn v1.14.31 --game-day 7 -- true", SHIPPED_OVS),
     ],
 )

@@ -28,7 +28,7 @@ FILE = ClusterArguments(("my file",), ("--backend", "kube", "--context", "NAME")
     [
         (REAL, "ovnswap apply replace a --with b", "ovnswap apply replace a --with b --backend kube --context prod"),
         (REAL, "ovnswap resume, or", "ovnswap resume --context prod, or"),
-        (REAL, "(ovnswap abort --back)", "(ovnswap abort --back --context prod)"),
+        (REAL, "(ovnswap abort --rollback)", "(ovnswap abort --rollback --context prod)"),
         (FILE, "to stay: ovnswap plan repair a.b. Or not", "to stay: ovnswap plan repair a.b 'my file'. Or not"),
         (FILE, "(ovnswap apply add a)", "(ovnswap apply add a --backend kube --context NAME)"),
         (FILE, "ovnswap plan remove A, plan add B", "ovnswap plan remove A 'my file', plan add B 'my file'"),
@@ -40,7 +40,7 @@ FILE = ClusterArguments(("my file",), ("--backend", "kube", "--context", "NAME")
         ),
         (REAL, "ovnswap plan restore 'a b'", "ovnswap plan restore 'a b' --backend kube --context prod"),
         (FILE, "`ovnswap plan add` does it", "`ovnswap plan add` does it"),
-        (FILE, "ovnswap status --begin wipe@a", "ovnswap status --begin wipe@a"),
+        (FILE, "ovnswap status --initial-fault wipe@a", "ovnswap status --initial-fault wipe@a"),
         (ClusterArguments(), "ovnswap status", "ovnswap status"),
     ],
 )

@@ -254,7 +254,7 @@ def test_apply_runs_python_procedure() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
-    [("apply", *SIM), ("rehearse", "--calm"), pytest.param(("gate", *FEW), marks=pytest.mark.slow)],
+    [("apply", *SIM), ("rehearse", "--no-faults"), pytest.param(("gate", *FEW), marks=pytest.mark.slow)],
     ids=lambda words: words[0],
 )
 def test_saved_plan_runs_without_importing_its_procedure(command: tuple[str, ...]) -> None:
@@ -339,13 +339,13 @@ def test_rehearsal_checks_quorum_properties_and_resumes_after_fault() -> None:
 
 
 def test_rehearse_fails_incomplete_python_procedure_even_if_it_claims_to_be_documented() -> None:
-    result = ovnswap("rehearse", "procs.ours:remove_nb_only", OLD, "--calm", "-o", "json")
+    result = ovnswap("rehearse", "procs.ours:remove_nb_only", OLD, "--no-faults", "-o", "json")
     assert (result.exit_code, json.loads(result.stdout)["ends"]) == (ExitCode.FAILED, "stuck")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "options", [("--calm",), ("--runs", "1", "--jobs", "1", "--report", "out")], ids=["calm", "all"]
+    "options", [("--no-faults",), ("--runs", "1", "--jobs", "1", "--report", "out")], ids=["calm", "all"]
 )
 def test_rehearse_fails_plan_that_stops_and_refuses_to_continue(options: tuple[str, ...]) -> None:
     save_plan("procs.ours:remove_nb_only", code=ExitCode.REFUSED)

@@ -13,8 +13,8 @@ from tests.support.step_lookup import at
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)
-MOVED = ("--begin", f"new-address@{B}")
-DELETED = ("--begin", f"node-deleted@{B}")
+MOVED = ("--initial-fault", f"new-address@{B}")
+DELETED = ("--initial-fault", f"node-deleted@{B}")
 
 
 def test_readdress_rejects_unchanged_member_and_non_member():
@@ -37,7 +37,9 @@ def test_readdress_joins_node_at_its_new_address():
 @pytest.mark.parametrize("injection_point", ["", "pause ovn-central:during", "roll pod:before"])
 def test_rehearsal_finishes_with_and_without_interruption(arguments, injection_point):
     result = ovnswap(
-        "rehearse", *arguments, *(at(f"{injection_point}:operator-dies", *arguments) if injection_point else ["--calm"])
+        "rehearse",
+        *arguments,
+        *(at(f"{injection_point}:operator-dies", *arguments) if injection_point else ["--no-faults"]),
     )
     assert result.exit_code == 0, result.output
     assert "outcome: done" in result.stdout

@@ -30,7 +30,7 @@ from tests.support.messages import labeled, mentions, numbers_in
 from tests.support.views import healthy
 
 A, B, C = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
-LOST = ("--begin", f"node-loss@{B}", "--begin", f"node-loss@{C}")
+LOST = ("--initial-fault", f"node-loss@{B}", "--initial-fault", f"node-loss@{C}")
 GONE = ("--gone", B, "--gone", C)
 
 LOG = """record 0:
@@ -96,7 +96,7 @@ def test_exported_plan_names_node_and_container_for_bootstrap(file, text, tmp_pa
 
 
 def test_recover_is_refused_while_members_are_restarting():
-    result = ovnswap("apply", "recover", "--begin", f"restart@{B}", "--begin", f"restart@{C}", *SIM)
+    result = ovnswap("apply", "recover", "--initial-fault", f"restart@{B}", "--initial-fault", f"restart@{C}", *SIM)
     assert result.exit_code == 3
     assert mentions(error_of(result, Refused).seen, "AWAY")
 
@@ -135,7 +135,7 @@ def test_interrupted_recovery_finishes_on_rerun(injection_point):
     assert "outcome: done" in result.stdout
 
 
-EMPTY_LEADER = ("--begin", f"node-loss@{B}", "--begin", f"wipe@{A}")
+EMPTY_LEADER = ("--initial-fault", f"node-loss@{B}", "--initial-fault", f"wipe@{A}")
 """The first node lost its disk and bootstrapped a new cluster. The third node has the last copy of the data."""
 
 
@@ -330,7 +330,7 @@ def test_recover_uses_backups_left_by_start_script():
 
 @pytest.mark.parametrize("moved", [(B, C), (A, B, C)])
 def test_recover_uses_copies_of_members_with_changed_addresses(moved):
-    begin = [word for node in moved for word in ("--begin", f"new-address@{node}")]
+    begin = [word for node in moved for word in ("--initial-fault", f"new-address@{node}")]
     apply_without_loss("recover", *begin)
 
 

@@ -153,14 +153,14 @@ def test_repair_plan_round_trips_through_json():
 
 
 def test_apply_repairs_kicked_member_in_lab():
-    apply_without_loss("repair", B, "--begin", f"kicked@{B}")
+    apply_without_loss("repair", B, "--initial-fault", f"kicked@{B}")
     assert mentions(error_of(ovnswap("plan", "repair", B), NothingToDo).seen, B)
 
 
 @pytest.mark.parametrize("fault", ["wipe", "nb-deleted"])
 def test_apply_reports_file_with_rows_of_abandoned_cluster(fault):
     releases = ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs", "3.1")
-    result = ovnswap("apply", "repair", A, "--begin", f"{fault}@{A}", *SIM, *releases)
+    result = ovnswap("apply", "repair", A, "--initial-fault", f"{fault}@{A}", *SIM, *releases)
     assert result.exit_code == 0, result.output
     assert not labeled(result.stdout, "LOST")
     notes = labeled(result.stdout, "note")
@@ -169,7 +169,7 @@ def test_apply_reports_file_with_rows_of_abandoned_cluster(fault):
 
 
 def test_documented_repair_follows_documentation():
-    result = ovnswap("plan", "repair", B, "--procedure", "documented", "--begin", f"kicked@{B}", "-o", "json")
+    result = ovnswap("plan", "repair", B, "--procedure", "documented", "--initial-fault", f"kicked@{B}", "-o", "json")
     assert result.exit_code == 0
     steps = [step["step"] for step in json.loads(result.stdout)["steps"]]
     assert steps == [*["ShowStatus", "RemoveFile"] * 2, "DeletePod"], "the member is already kicked"

@@ -78,7 +78,7 @@ def test_apply_retires_node_in_lab():
 
 
 def test_retire_of_deleted_node_only_adds_chassis_removal():
-    options = ("--from-kubernetes", "--begin", f"node-deleted@{OLD_NODE}", "--members", "5", "-o", "json")
+    options = ("--from-kubernetes", "--initial-fault", f"node-deleted@{OLD_NODE}", "--members", "5", "-o", "json")
     steps = json.loads(ovnswap("plan", "remove", "172.18.0.4", *options).stdout)["steps"]
     assert [
         step["step"] for step in steps if step["step"] in {step_type.__name__ for step_type in KUBERNETES_STEPS}

@@ -49,7 +49,7 @@ def saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str, str
 def run_on_plan(command: str, path: Path, *options: str) -> Result:
     """Run ``command`` on the saved plan, in a lab with the configuration that the plan was created for."""
     arguments = PLAN_ARGUMENTS[path.stem].split()
-    lab_options = ("--members", "--begin", "--kubernetes", "--kube-ovn", "--ovs")
+    lab_options = ("--members", "--initial-fault", "--kubernetes", "--kube-ovn", "--ovs")
     lab = [word for before, word in zip(["", *arguments], arguments, strict=False) if {before, word} & {*lab_options}]
     return ovnswap(command, str(path), "--backend", "sim", *lab, *options, env={"XDG_STATE_HOME": str(path.parent)})
 
@@ -116,7 +116,9 @@ def test_rerun_of_killed_recovery_updates_ovs_ovn(saved: Callable[[str, str], Pa
     assert find_rehearsal_failures(saved("56302ce", "recover")) == []
 
 
-@pytest.mark.parametrize("lab", [f"--begin node-loss@{THIRD}", f"--begin node-loss@{OLD_NODE}", "--members 5"])
+@pytest.mark.parametrize(
+    "lab", [f"--initial-fault node-loss@{THIRD}", f"--initial-fault node-loss@{OLD_NODE}", "--members 5"]
+)
 def test_apply_rejects_saved_plan_as_stale_if_cluster_has_changed(saved: Callable[[str, str], Path], lab: str) -> None:
     path = saved("49d622e", "remove")
     result = run_on_plan("apply", path, *lab.split())
@@ -142,7 +144,7 @@ def test_exported_runbook_of_earlier_release_passes_lint_and_rehearsal(
 ) -> None:
     page = str(saved(commit, "remove").with_name("plan.md"))
     assert "0 errors, 0 warnings" in ovnswap("lint", page).stdout
-    assert ovnswap("rehearse", page, "--calm").exit_code == ExitCode.OK
+    assert ovnswap("rehearse", page, "--no-faults").exit_code == ExitCode.OK
 
 
 @pytest.mark.parametrize("name", ["plan.md", "plan.sh"])

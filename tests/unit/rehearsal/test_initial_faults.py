@@ -108,10 +108,10 @@ def test_parse_rejects_invalid_initial_fault(text, pattern):
 
 
 def test_status_reports_initial_fault_and_rejects_unknown_node():
-    result = ovnswap("status", "--begin", f"wipe@{SECOND}")
+    result = ovnswap("status", "--initial-fault", f"wipe@{SECOND}")
     assert result.exit_code == 0
     assert mentions(labeled(result.stdout, "input")[0], "wipe", SECOND)
     assert "GHOST" in result.stdout
-    unknown = ovnswap("status", "--begin", "wipe@nobody")
+    unknown = ovnswap("status", "--initial-fault", "wipe@nobody")
     assert unknown.exit_code == 2
     assert mentions(error_of(unknown, BadInput).seen, "nobody")

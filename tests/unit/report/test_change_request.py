@@ -51,7 +51,9 @@ def test_add_plan_can_be_rolled_back_at_any_step(tmp_path: Path) -> None:
 
 def test_recover_plan_is_marked_irreversible(tmp_path: Path) -> None:
     path = tmp_path / "plan.md"
-    lost_nodes = [word for node in (OLD_NODE, LOST) for word in ("--gone", node, "--begin", f"node-loss@{node}")]
+    lost_nodes = [
+        word for node in (OLD_NODE, LOST) for word in ("--gone", node, "--initial-fault", f"node-loss@{node}")
+    ]
     assert ovnswap("plan", "recover", *lost_nodes, *SIM, "-f", str(path)).exit_code == 0
     page = path.read_text(encoding="utf-8")
     assert "rollback.md" not in page

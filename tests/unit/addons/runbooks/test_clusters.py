@@ -123,7 +123,7 @@ def test_lint_and_rehearse_use_inferred_cluster(tmp_path: Path) -> None:
     lint_result = ovnswap("lint", str(path))
     assert "members 10.20.0.11, pool-b 10.20.0.12, 10.20.0.13" in lint_result.stderr
     assert "NOT-UNDERSTOOD" not in lint_result.stdout
-    run = ovnswap("rehearse", str(path), "--calm")
+    run = ovnswap("rehearse", str(path), "--no-faults")
     assert "kick 10.20.0.12 from nb" in run.stdout
     assert run.exit_code == 1
 
