@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from enum import Enum
+from enum import Enum, auto
 
 from harness.cluster import DATABASES, Database
 
@@ -68,10 +68,26 @@ class FaultKind(Enum):
     CLIENT_CUT = "clients-only"
 
 
+class ServerEffect(Enum):
+    """The effect of a fault on the servers of its nodes. It decides which outages are attributed to the fault."""
+
+    STOPS = auto()
+    """A running server stops immediately."""
+    DEGRADES = auto()
+    """A server keeps running, but can exit or fail its liveness probe later."""
+    DELAYS_START = auto()
+    """No server stops, but a start is delayed, or the pod is Ready before its servers are."""
+    UNNOTICED = auto()
+    """Something has failed, but the servers do not notice it."""
+    NOT_A_FAILURE = auto()
+    """The kind only prepares or clears another fault."""
+
+
 @dataclass(frozen=True, slots=True)
 class FaultProperties:
     """The backend-independent properties of a fault kind. See :data:`FAULT_PROPERTIES`."""
 
+    effect: ServerEffect
     ended_by: FaultKind | None = None
     """The fault kind that clears this fault, or None if the fault is instantaneous.
 
@@ -89,44 +105,67 @@ class FaultProperties:
     loses_acknowledged_data: bool = False
     """Whether a server may lose data that it has acknowledged."""
 
+    @property
+    def replaces_files(self) -> bool:
+        """Whether the fault changes the files permanently. A running server may notice it only at its next restart."""
+        return self.loses_acknowledged_data and not self.is_latent
+
 
 FAULT_PROPERTIES: Mapping[FaultKind, FaultProperties] = {
-    FaultKind.CRASH: FaultProperties(),
-    FaultKind.STOP: FaultProperties(),
-    FaultKind.PAUSE: FaultProperties(ended_by=FaultKind.RESUME),
-    FaultKind.RESUME: FaultProperties(),
-    FaultKind.NODE_DOWN: FaultProperties(ended_by=FaultKind.NODE_UP),
-    FaultKind.NODE_UP: FaultProperties(),
-    FaultKind.SLOW_START: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
-    FaultKind.SAYS_READY: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
-    FaultKind.SAYS_UNREADY: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
-    FaultKind.WIPE: FaultProperties(loses_acknowledged_data=True),
-    FaultKind.NB_DAMAGED: FaultProperties(loses_acknowledged_data=True),
-    FaultKind.SB_DAMAGED: FaultProperties(loses_acknowledged_data=True),
-    FaultKind.KEEP_COPY: FaultProperties(),
-    FaultKind.STALE_DISK: FaultProperties(loses_acknowledged_data=True),
-    FaultKind.FORGET: FaultProperties(ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True),
-    FaultKind.DISK_FULL: FaultProperties(ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True),
-    FaultKind.SLOW_DISK: FaultProperties(ended_by=FaultKind.MEND, is_latent=True),
-    FaultKind.MEND: FaultProperties(),
-    FaultKind.KUBELET_STOP: FaultProperties(ended_by=FaultKind.KUBELET_START),
-    FaultKind.KUBELET_START: FaultProperties(),
-    FaultKind.PARTITION: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
-    FaultKind.ONE_WAY: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
+    FaultKind.CRASH: FaultProperties(ServerEffect.STOPS),
+    FaultKind.STOP: FaultProperties(ServerEffect.STOPS),
+    FaultKind.PAUSE: FaultProperties(ServerEffect.STOPS, ended_by=FaultKind.RESUME),
+    FaultKind.RESUME: FaultProperties(ServerEffect.NOT_A_FAILURE),
+    FaultKind.NODE_DOWN: FaultProperties(ServerEffect.STOPS, ended_by=FaultKind.NODE_UP),
+    FaultKind.NODE_UP: FaultProperties(ServerEffect.NOT_A_FAILURE),
+    FaultKind.SLOW_START: FaultProperties(ServerEffect.DELAYS_START, ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.SAYS_READY: FaultProperties(ServerEffect.DELAYS_START, ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.SAYS_UNREADY: FaultProperties(ServerEffect.UNNOTICED, ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.WIPE: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.NB_DAMAGED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.SB_DAMAGED: FaultProperties(ServerEffect.DEGRADES, loses_acknowledged_data=True),
+    FaultKind.KEEP_COPY: FaultProperties(ServerEffect.NOT_A_FAILURE),
+    FaultKind.STALE_DISK: FaultProperties(ServerEffect.STOPS, loses_acknowledged_data=True),
+    FaultKind.FORGET: FaultProperties(
+        ServerEffect.UNNOTICED, ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True
+    ),
+    FaultKind.DISK_FULL: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.MEND, is_latent=True, loses_acknowledged_data=True
+    ),
+    FaultKind.SLOW_DISK: FaultProperties(ServerEffect.DEGRADES, ended_by=FaultKind.MEND, is_latent=True),
+    FaultKind.MEND: FaultProperties(ServerEffect.NOT_A_FAILURE),
+    FaultKind.KUBELET_STOP: FaultProperties(ServerEffect.UNNOTICED, ended_by=FaultKind.KUBELET_START),
+    FaultKind.KUBELET_START: FaultProperties(ServerEffect.NOT_A_FAILURE),
+    FaultKind.PARTITION: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES
+    ),
+    FaultKind.ONE_WAY: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES
+    ),
     FaultKind.NB_CUT: FaultProperties(
-        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.NB,)
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.NB,)
     ),
     FaultKind.SB_CUT: FaultProperties(
-        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.SB,)
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=(Database.SB,)
     ),
-    FaultKind.BRIDGE: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES),
-    FaultKind.DELAY: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, is_latent=True),
+    FaultKind.BRIDGE: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES
+    ),
+    FaultKind.DELAY: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, is_latent=True
+    ),
     FaultKind.LOSS: FaultProperties(
-        ended_by=FaultKind.HEAL, needs_network=True, partitioned_databases=DATABASES, is_latent=True
+        ServerEffect.DEGRADES,
+        ended_by=FaultKind.HEAL,
+        needs_network=True,
+        partitioned_databases=DATABASES,
+        is_latent=True,
     ),
-    FaultKind.REORDER: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True, is_latent=True),
-    FaultKind.CLIENT_CUT: FaultProperties(ended_by=FaultKind.HEAL, needs_network=True),
-    FaultKind.HEAL: FaultProperties(needs_network=True),
+    FaultKind.REORDER: FaultProperties(
+        ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True, is_latent=True
+    ),
+    FaultKind.CLIENT_CUT: FaultProperties(ServerEffect.DEGRADES, ended_by=FaultKind.HEAL, needs_network=True),
+    FaultKind.HEAL: FaultProperties(ServerEffect.NOT_A_FAILURE, needs_network=True),
 }
 """The properties of every fault kind. :func:`kinds_with` derives sets of kinds from this table."""
 

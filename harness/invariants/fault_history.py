@@ -7,27 +7,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from harness.cluster import Database
-from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind
+from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, ServerEffect
 
 FAULT_GRACE_SECONDS = 180.0
 """The grace period after a fault, in seconds on the executor's clock.
 
 During it, the kubelet may still restart a server because of probes that failed during the fault.
 """
-
-STOPPING_FAULTS = frozenset(
-    {FaultKind.CRASH, FaultKind.STOP, FaultKind.NODE_DOWN, FaultKind.PAUSE, FaultKind.STALE_DISK}
-)
-"""The faults that stop a running server immediately."""
-
-_FILE_FAULTS = frozenset({FaultKind.WIPE, FaultKind.NB_DAMAGED, FaultKind.SB_DAMAGED, FaultKind.STALE_DISK})
-"""The faults that never end. A running server may notice them only at its next restart."""
-
-_START_FAULTS = frozenset({FaultKind.SLOW_START, FaultKind.SAYS_READY})
-"""The faults that cannot stop a server, but delay its start or hide that it has not started yet."""
-
-_HARMLESS_FAULTS = frozenset({FaultKind.KEEP_COPY, FaultKind.FORGET, FaultKind.SAYS_UNREADY, FaultKind.KUBELET_STOP})
-"""The faults that a server does not notice."""
 
 
 @dataclass(slots=True)
@@ -37,6 +23,10 @@ class FaultPeriod:
     fault: Fault
     start: float
     end: float
+
+    @property
+    def effect(self) -> ServerEffect:
+        return FAULT_PROPERTIES[self.fault.kind].effect
 
     def overlaps(self, start: float, end: float) -> bool:
         return self.start <= end and start <= self.end
@@ -50,14 +40,14 @@ class FaultHistory:
 
     def record(self, at: float, fault: Fault, hosts: Iterable[str]) -> None:
         """Record a fault that had an effect. HEAL names no host, and ends the network faults of all."""
-        kind = fault.kind
+        kind, properties = fault.kind, FAULT_PROPERTIES[fault.kind]
         if kind in CLEARING_FAULTS:
             for host in self._periods if kind is FaultKind.HEAL else hosts:
                 for period in self.list_periods(host):
                     if FAULT_PROPERTIES[period.fault.kind].ended_by is kind:
                         period.end = min(period.end, at)
-        elif kind not in _HARMLESS_FAULTS:
-            is_lasting = kind in _FILE_FAULTS or FAULT_PROPERTIES[kind].ended_by is not None
+        elif properties.effect not in (ServerEffect.UNNOTICED, ServerEffect.NOT_A_FAILURE):
+            is_lasting = properties.replaces_files or properties.ended_by is not None
             for host in hosts:
                 self._periods.setdefault(host, []).append(FaultPeriod(fault, at, math.inf if is_lasting else at))
 
@@ -79,11 +69,11 @@ class FaultHistory:
         """
         periods = self.list_periods(host)[::-1]
         for period in periods:
-            if period.fault.kind in STOPPING_FAULTS and started_at <= period.start <= stopped_at:
+            if period.effect is ServerEffect.STOPS and started_at <= period.start <= stopped_at:
                 return period
         if was_requested:
             return None
         # A server that is partitioned, slow or without files can exit, or fail its liveness probe some time later.
         since = max(started_at, stopped_at - FAULT_GRACE_SECONDS)
         recent = (period for period in periods if period.overlaps(since, stopped_at))
-        return next((period for period in recent if period.fault.kind not in _START_FAULTS), None)
+        return next((period for period in recent if period.effect is not ServerEffect.DELAYS_START), None)

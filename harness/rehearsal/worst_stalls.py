@@ -6,23 +6,8 @@ from dataclasses import dataclass
 
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue
-from harness.rehearsal.faults.catalogue import OperatorFault
+from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary, Verdict
-
-OTHER_ACTOR_FAULTS = frozenset(
-    (
-        OperatorFault.SECOND,
-        OperatorFault.OTHER,
-        OperatorFault.KICKS,
-        OperatorFault.RESET,
-        OperatorFault.HELM,
-        OperatorFault.REINSTALL,
-        OperatorFault.TEMPLATE,
-        OperatorFault.HOLDS,
-        OperatorFault.LETS_GO,
-    )
-)
-"""The actions of another operator or tool. A change freeze prevents them, unlike the failure of a node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +48,7 @@ class WorstStalls:
         if not summary.case.hits or summary.verdict in (Verdict.LAID, Verdict.VOID):
             return
         stall = Stall.from_summary(summary)
-        if any(catalogue.get_fault(hit.trouble).hands in OTHER_ACTOR_FAULTS for hit in summary.case.hits):
+        if any(catalogue.get_fault(hit.trouble).interference is not Interference.NONE for hit in summary.case.hits):
             self.with_other_actor = select_worse(self.with_other_actor, stall)
         else:
             self.with_fault = select_worse(self.with_fault, stall)

@@ -15,12 +15,12 @@ from collections.abc import Mapping, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
+from harness.cluster.faults import ServerEffect
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.transfer_risk import CHECKER_ROUND, is_sb_stalled_by_lists
 from harness.invariants._procedure.effects import current_standing
 from harness.invariants.actions import OperatorAction
-from harness.invariants.fault_history import STOPPING_FAULTS
 from harness.invariants.outages import Server, ServerOutage, StopMethod
 from harness.invariants.run_context import RunContext
 
@@ -173,7 +173,7 @@ def _is_kept_down_by_fault(context: RunContext, outage: ServerOutage, at: float)
         return False
     is_shutdown = outage.request is not None and outage.request.method is StopMethod.SHUTDOWN
     for period in context.fault_history.list_periods(outage.host):
-        is_own = is_shutdown and period.fault.kind in STOPPING_FAULTS and period.start <= outage.stopped_at
+        is_own = is_shutdown and period.effect is ServerEffect.STOPS and period.start <= outage.stopped_at
         if period.overlaps(outage.stopped_at, at) and not is_own:
             return True
     return False

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from enum import Enum
+from dataclasses import KW_ONLY, dataclass
+from enum import Enum, auto
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.addresses import host_of
@@ -64,10 +64,45 @@ class OperatorFault(Enum):
     COMMAND_FAILS = "command-fails"
     COMMAND_HANGS = "command-hangs"
 
+
+class Interference(Enum):
+    """The way in which another operator or tool takes part in a fault. A change freeze prevents all except NONE."""
+
+    NONE = auto()
+    CONCURRENT_RUN = auto()
+    """Another operator runs a procedure at the same time."""
+    EDIT = auto()
+    """Another operator changes the ovn-central Deployment once."""
+    REVERT = auto()
+    """Automation restores the earlier addresses once."""
+    REPEATED_KICKS = auto()
+    """Automation keeps restoring the earlier members for a while."""
+
+    @property
+    def is_instant(self) -> bool:
+        """Whether the interference completes immediately."""
+        return self in (Interference.EDIT, Interference.REVERT)
+
+    @property
+    def is_independent(self) -> bool:
+        """Whether the interference can also occur while no procedure is running."""
+        return self in (Interference.EDIT, Interference.REVERT, Interference.REPEATED_KICKS)
+
     @property
     def undoes_procedure(self) -> bool:
-        """Whether this is automation that restores the earlier members or addresses."""
-        return self in (OperatorFault.KICKS, OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL)
+        return self in (Interference.REVERT, Interference.REPEATED_KICKS)
+
+
+class GateOrder(Enum):
+    """How early the gate tries a fault. This changes only the order of the cases."""
+
+    BEFORE_STOP = auto()
+    """The fault leaves a member down or slow until an operator could notice it, so try it before another one stops."""
+    EARLY = auto()
+    """The fault often reveals a mistake."""
+    NORMAL = auto()
+    LATE = auto()
+    """The fault seldom reveals a mistake, like a short delay."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +115,8 @@ class NamedFault:
         hands: The operator fault or interference to simulate, or None for a fault on a node.
         setup_fault: A fault kind that is applied to every node before the plan starts, such as saving a copy of its
             files.
+        gate_order: How early the gate tries the fault.
+        interference: The part of another operator or tool in the fault.
     """
 
     name: str
@@ -87,6 +124,9 @@ class NamedFault:
     faults: tuple[tuple[float, FaultKind], ...] = ()
     hands: OperatorFault | None = None
     setup_fault: FaultKind | None = None
+    _: KW_ONLY
+    gate_order: GateOrder
+    interference: Interference
 
     @property
     def duration(self) -> float:
@@ -111,91 +151,251 @@ class NamedFault:
     @property
     def needs_operator(self) -> bool:
         """Whether no procedure survives the fault without manual intervention."""
-        kinds = [FAULT_PROPERTIES[kind] for kind in self.kinds]
-        replaces_files = any(kind.loses_acknowledged_data and not kind.is_latent for kind in kinds)
-        return replaces_files or (self.hands is not None and self.hands.undoes_procedure)
+        return any(FAULT_PROPERTIES[kind].replaces_files for kind in self.kinds) or self.interference.undoes_procedure
 
 
-def _temporary_fault(name: str, description: str, kind: FaultKind, seconds: float, end: FaultKind) -> NamedFault:
-    return NamedFault(name, description, ((0.0, kind), (seconds, end)))
+def node_fault(
+    name: str, description: str, *actions: tuple[float, FaultKind], order: GateOrder, setup: FaultKind | None = None
+) -> NamedFault:
+    """Define a fault on a node. Each of ``actions`` is a delay in simulated seconds and the kind to inject."""
+    return NamedFault(name, description, actions, setup_fault=setup, gate_order=order, interference=Interference.NONE)
+
+
+def _temporary_fault(name: str, description: str, kind: FaultKind, *, seconds: float, order: GateOrder) -> NamedFault:
+    end = FAULT_PROPERTIES[kind].ended_by
+    assert end is not None, "another kind must be able to clear a temporary fault"
+    return node_fault(name, description, (0.0, kind), (seconds, end), order=order)
+
+
+def _operator_fault(name: str, description: str, fault: OperatorFault, *, order: GateOrder) -> NamedFault:
+    """Define a failure of the operator's own run."""
+    return NamedFault(name, description, hands=fault, gate_order=order, interference=Interference.NONE)
+
+
+def _interference(
+    name: str, description: str, fault: OperatorFault, *, kind: Interference, order: GateOrder
+) -> NamedFault:
+    """Define an action of another operator or tool."""
+    return NamedFault(name, description, hands=fault, gate_order=order, interference=kind)
 
 
 _F = FaultKind
 _ALL_FAULTS = (
-    NamedFault("crash", "the servers are killed, and the kubelet restarts them", ((0.0, _F.CRASH),)),
-    NamedFault("stop", "the servers exit gracefully, and the kubelet restarts them", ((0.0, _F.STOP),)),
-    NamedFault("restart", "the node loses power for one minute", ((0.0, _F.NODE_DOWN), (60.0, _F.NODE_UP))),
-    NamedFault("node-loss", "the node loses power permanently", ((0.0, _F.NODE_DOWN),)),
-    _temporary_fault("partition", "the node is partitioned for 45 s", _F.PARTITION, 45.0, _F.HEAL),
-    _temporary_fault("one-way", "the node's outgoing traffic is dropped for 45 s", _F.ONE_WAY, 45.0, _F.HEAL),
-    _temporary_fault("nb-only", "only the node's nb Raft traffic is blocked for 45 s", _F.NB_CUT, 45.0, _F.HEAL),
-    _temporary_fault("sb-only", "only the node's sb Raft traffic is blocked for 45 s", _F.SB_CUT, 45.0, _F.HEAL),
-    _temporary_fault("bridge", "only the link between two members is down for 45 s", _F.BRIDGE, 45.0, _F.HEAL),
-    _temporary_fault("delay", "the node's Raft traffic is delayed by 1 s for 45 s", _F.DELAY, 45.0, _F.HEAL),
-    _temporary_fault("loss", "the node's Raft traffic loses 20-33 % of its packets for 45 s", _F.LOSS, 45.0, _F.HEAL),
-    _temporary_fault(
-        "reorder", "the node's Raft traffic is reordered across connections for 45 s", _F.REORDER, 45.0, _F.HEAL
+    node_fault(
+        "crash", "the servers are killed, and the kubelet restarts them", (0.0, _F.CRASH), order=GateOrder.NORMAL
     ),
-    _temporary_fault("pause", "the servers are frozen for 30 s", _F.PAUSE, 30.0, _F.RESUME),
-    _temporary_fault(
-        "slow-start", "pod starts on the node are delayed by 2 minutes, for 10 minutes", _F.SLOW_START, 600.0, _F.MEND
+    node_fault(
+        "stop", "the servers exit gracefully, and the kubelet restarts them", (0.0, _F.STOP), order=GateOrder.LATE
     ),
-    NamedFault(
+    node_fault(
+        "restart",
+        "the node loses power for one minute",
+        (0.0, _F.NODE_DOWN),
+        (60.0, _F.NODE_UP),
+        order=GateOrder.BEFORE_STOP,
+    ),
+    node_fault("node-loss", "the node loses power permanently", (0.0, _F.NODE_DOWN), order=GateOrder.BEFORE_STOP),
+    _temporary_fault(
+        "partition", "the node is partitioned for 45 s", _F.PARTITION, seconds=45.0, order=GateOrder.BEFORE_STOP
+    ),
+    _temporary_fault(
+        "one-way", "the node's outgoing traffic is dropped for 45 s", _F.ONE_WAY, seconds=45.0, order=GateOrder.NORMAL
+    ),
+    _temporary_fault(
+        "nb-only",
+        "only the node's nb Raft traffic is blocked for 45 s",
+        _F.NB_CUT,
+        seconds=45.0,
+        order=GateOrder.BEFORE_STOP,
+    ),
+    _temporary_fault(
+        "sb-only",
+        "only the node's sb Raft traffic is blocked for 45 s",
+        _F.SB_CUT,
+        seconds=45.0,
+        order=GateOrder.BEFORE_STOP,
+    ),
+    _temporary_fault(
+        "bridge", "only the link between two members is down for 45 s", _F.BRIDGE, seconds=45.0, order=GateOrder.NORMAL
+    ),
+    _temporary_fault(
+        "delay", "the node's Raft traffic is delayed by 1 s for 45 s", _F.DELAY, seconds=45.0, order=GateOrder.LATE
+    ),
+    _temporary_fault(
+        "loss",
+        "the node's Raft traffic loses 20-33 % of its packets for 45 s",
+        _F.LOSS,
+        seconds=45.0,
+        order=GateOrder.LATE,
+    ),
+    _temporary_fault(
+        "reorder",
+        "the node's Raft traffic is reordered across connections for 45 s",
+        _F.REORDER,
+        seconds=45.0,
+        order=GateOrder.LATE,
+    ),
+    _temporary_fault("pause", "the servers are frozen for 30 s", _F.PAUSE, seconds=30.0, order=GateOrder.NORMAL),
+    _temporary_fault(
+        "slow-start",
+        "pod starts on the node are delayed by 2 minutes, for 10 minutes",
+        _F.SLOW_START,
+        seconds=600.0,
+        order=GateOrder.BEFORE_STOP,
+    ),
+    node_fault(
         "says-ready",
         "the servers are frozen for 90 s while the readiness probe still succeeds",
-        ((0.0, _F.SAYS_READY), (0.0, _F.PAUSE), (90.0, _F.RESUME), (90.0, _F.MEND)),
+        (0.0, _F.SAYS_READY),
+        (0.0, _F.PAUSE),
+        (90.0, _F.RESUME),
+        (90.0, _F.MEND),
+        order=GateOrder.BEFORE_STOP,
     ),
     _temporary_fault(
-        "says-unready", "the readiness probe fails for 60 s, even if healthy", _F.SAYS_UNREADY, 60.0, _F.MEND
+        "says-unready",
+        "the readiness probe fails for 60 s, even if healthy",
+        _F.SAYS_UNREADY,
+        seconds=60.0,
+        order=GateOrder.NORMAL,
     ),
-    NamedFault("wipe", "the database files are deleted and the servers are killed", ((0.0, _F.WIPE), (0.0, _F.CRASH))),
-    NamedFault(
+    node_fault(
+        "wipe",
+        "the database files are deleted and the servers are killed",
+        (0.0, _F.WIPE),
+        (0.0, _F.CRASH),
+        order=GateOrder.NORMAL,
+    ),
+    node_fault(
         "stale-disk",
         "the servers are killed and their files revert to the state before the procedure",
-        ((0.0, _F.STALE_DISK),),
-        setup_fault=_F.KEEP_COPY,
+        (0.0, _F.STALE_DISK),
+        order=GateOrder.NORMAL,
+        setup=_F.KEEP_COPY,
     ),
-    NamedFault(
+    node_fault(
         "lost-fsync",
         "the node loses power for one minute, and its disk loses the last 20 s of synced writes",
-        ((0.0, _F.FORGET), (20.0, _F.NODE_DOWN), (80.0, _F.NODE_UP), (80.0, _F.MEND)),
+        (0.0, _F.FORGET),
+        (20.0, _F.NODE_DOWN),
+        (80.0, _F.NODE_UP),
+        (80.0, _F.MEND),
+        order=GateOrder.NORMAL,
     ),
-    _temporary_fault("disk-full", "the disk is full for two minutes", _F.DISK_FULL, 120.0, _F.MEND),
-    _temporary_fault("slow-disk", "every fsync takes 1 s longer for 60 s", _F.SLOW_DISK, 60.0, _F.MEND),
-    NamedFault("operator-dies", "the run is killed and then restarted", hands=OperatorFault.DIES),
-    NamedFault("operator-pauses", "the run is suspended for ten minutes", hands=OperatorFault.PAUSES),
-    NamedFault(
-        "lost-answer", "the next change takes effect, but its response is lost", hands=OperatorFault.LOST_ANSWER
+    _temporary_fault(
+        "disk-full", "the disk is full for two minutes", _F.DISK_FULL, seconds=120.0, order=GateOrder.BEFORE_STOP
     ),
-    NamedFault(
-        "lost-exec", "the next command in a pod or on a node times out, but takes effect", hands=OperatorFault.LOST_EXEC
+    _temporary_fault(
+        "slow-disk", "every fsync takes 1 s longer for 60 s", _F.SLOW_DISK, seconds=60.0, order=GateOrder.LATE
     ),
-    NamedFault("stale-view", "the next polls return outdated cluster state", hands=OperatorFault.STALE),
-    NamedFault("second-operator", "another operator runs the same command concurrently", hands=OperatorFault.SECOND),
-    NamedFault("other-operator", "another operator removes a different member concurrently", hands=OperatorFault.OTHER),
-    NamedFault("auto-kick", "automation kicks servers that its outdated member list lacks", hands=OperatorFault.KICKS),
-    NamedFault("reset", "automation reverts NODE_IPS", hands=OperatorFault.RESET),
-    NamedFault("helm", "a Helm upgrade reverts NODE_IPS, replicas and OVN_DB_IPS", hands=OperatorFault.HELM),
-    NamedFault(
+    _operator_fault(
+        "operator-dies", "the run is killed and then restarted", OperatorFault.DIES, order=GateOrder.NORMAL
+    ),
+    _operator_fault(
+        "operator-pauses", "the run is suspended for ten minutes", OperatorFault.PAUSES, order=GateOrder.NORMAL
+    ),
+    _operator_fault(
+        "lost-answer",
+        "the next change takes effect, but its response is lost",
+        OperatorFault.LOST_ANSWER,
+        order=GateOrder.EARLY,
+    ),
+    _operator_fault(
+        "lost-exec",
+        "the next command in a pod or on a node times out, but takes effect",
+        OperatorFault.LOST_EXEC,
+        order=GateOrder.NORMAL,
+    ),
+    _operator_fault(
+        "stale-view", "the next polls return outdated cluster state", OperatorFault.STALE, order=GateOrder.LATE
+    ),
+    _interference(
+        "second-operator",
+        "another operator runs the same command concurrently",
+        OperatorFault.SECOND,
+        kind=Interference.CONCURRENT_RUN,
+        order=GateOrder.EARLY,
+    ),
+    _interference(
+        "other-operator",
+        "another operator removes a different member concurrently",
+        OperatorFault.OTHER,
+        kind=Interference.CONCURRENT_RUN,
+        order=GateOrder.EARLY,
+    ),
+    _interference(
+        "auto-kick",
+        "automation kicks servers that its outdated member list lacks",
+        OperatorFault.KICKS,
+        kind=Interference.REPEATED_KICKS,
+        order=GateOrder.NORMAL,
+    ),
+    _interference(
+        "reset", "automation reverts NODE_IPS", OperatorFault.RESET, kind=Interference.REVERT, order=GateOrder.NORMAL
+    ),
+    _interference(
+        "helm",
+        "a Helm upgrade reverts NODE_IPS, replicas and OVN_DB_IPS",
+        OperatorFault.HELM,
+        kind=Interference.REVERT,
+        order=GateOrder.NORMAL,
+    ),
+    _interference(
         "reinstall",
         "an install script reverts NODE_IPS, replicas, OVN_DB_IPS and node labels",
-        hands=OperatorFault.REINSTALL,
+        OperatorFault.REINSTALL,
+        kind=Interference.REVERT,
+        order=GateOrder.NORMAL,
     ),
-    NamedFault("template", "another operator changes the ovn-central pod template", hands=OperatorFault.TEMPLATE),
-    NamedFault("foreign-pause", "another operator pauses the ovn-central rollout", hands=OperatorFault.HOLDS),
-    NamedFault("foreign-resume", "another operator resumes the ovn-central rollout", hands=OperatorFault.LETS_GO),
-    NamedFault("lost-lock", "the run loses its lock and may then only pause the rollout", hands=OperatorFault.LOCK),
-    NamedFault("slow-answers", "server responses take 15 s for two minutes", hands=OperatorFault.SLOW),
-    NamedFault("clock", "the Kubernetes clock jumps one hour ahead of the operator's clock", hands=OperatorFault.CLOCK),
+    _interference(
+        "template",
+        "another operator changes the ovn-central pod template",
+        OperatorFault.TEMPLATE,
+        kind=Interference.EDIT,
+        order=GateOrder.EARLY,
+    ),
+    _interference(
+        "foreign-pause",
+        "another operator pauses the ovn-central rollout",
+        OperatorFault.HOLDS,
+        kind=Interference.EDIT,
+        order=GateOrder.NORMAL,
+    ),
+    _interference(
+        "foreign-resume",
+        "another operator resumes the ovn-central rollout",
+        OperatorFault.LETS_GO,
+        kind=Interference.EDIT,
+        order=GateOrder.EARLY,
+    ),
+    _operator_fault(
+        "lost-lock",
+        "the run loses its lock and may then only pause the rollout",
+        OperatorFault.LOCK,
+        order=GateOrder.NORMAL,
+    ),
+    _operator_fault(
+        "slow-answers", "server responses take 15 s for two minutes", OperatorFault.SLOW, order=GateOrder.LATE
+    ),
+    _operator_fault(
+        "clock",
+        "the Kubernetes clock jumps one hour ahead of the operator's clock",
+        OperatorFault.CLOCK,
+        order=GateOrder.LATE,
+    ),
     _temporary_fault(
         "kubelet-stop",
         "the kubelet is stopped for two minutes, while the servers keep running",
         _F.KUBELET_STOP,
-        120.0,
-        _F.KUBELET_START,
+        seconds=120.0,
+        order=GateOrder.NORMAL,
     ),
     _temporary_fault(
-        "clients-only", "only the node's traffic on the client ports is blocked for 45 s", _F.CLIENT_CUT, 45.0, _F.HEAL
+        "clients-only",
+        "only the node's traffic on the client ports is blocked for 45 s",
+        _F.CLIENT_CUT,
+        seconds=45.0,
+        order=GateOrder.NORMAL,
     ),
 )
 
@@ -211,30 +411,43 @@ _OPTIONAL_FAULTS = (
         "the old node loses power permanently, and its Node object is deleted (only if selected by name)",
         ((0.0, _F.NODE_DOWN),),
         hands=OperatorFault.NODE_DELETED,
+        gate_order=GateOrder.NORMAL,
+        interference=Interference.NONE,
     ),
-    NamedFault(
+    _operator_fault(
         "failed-call",
         "the next call fails without reaching the cluster (for a plan, only if selected by name)",
-        hands=OperatorFault.FAILED_CALL,
+        OperatorFault.FAILED_CALL,
+        order=GateOrder.NORMAL,
     ),
 )
 
 COMMAND_FAULTS = (
-    NamedFault("command-fails", "the program of a command step exits with code 1", hands=OperatorFault.COMMAND_FAILS),
-    NamedFault("command-hangs", "the program of a command step times out", hands=OperatorFault.COMMAND_HANGS),
+    _operator_fault(
+        "command-fails",
+        "the program of a command step exits with code 1",
+        OperatorFault.COMMAND_FAILS,
+        order=GateOrder.NORMAL,
+    ),
+    _operator_fault(
+        "command-hangs", "the program of a command step times out", OperatorFault.COMMAND_HANGS, order=GateOrder.NORMAL
+    ),
 )
 """The faults that are also selected by default if the plan has command steps."""
 
 MISCONFIGURATIONS = (
-    NamedFault(
+    node_fault(
         "blocked-client-ports",
         "the node's firewall blocks ports 6641 and 6642 until the operator opens them",
-        ((0.0, _F.CLIENT_CUT),),
+        (0.0, _F.CLIENT_CUT),
+        order=GateOrder.NORMAL,
     ),
-    NamedFault(
+    node_fault(
         "blocked-raft-ports",
         "the node's firewall blocks ports 6643 and 6644 until the operator opens them",
-        ((0.0, _F.NB_CUT), (0.0, _F.SB_CUT)),
+        (0.0, _F.NB_CUT),
+        (0.0, _F.SB_CUT),
+        order=GateOrder.NORMAL,
     ),
 )
 """The faults that are also selected by default if the plan has a new node. That node has them from the start."""

@@ -17,7 +17,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executor import Capability, LabExecutor, WaitTimeout
 from harness.executors.setup_transfers import transfer_for_setup
-from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, NamedFault
+from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, GateOrder, NamedFault, node_fault
 from harness.rehearsal.old_files import LEADS, OLD_FILES, add_stopped_member
 
 SETTLE_SECONDS = 60.0
@@ -32,27 +32,37 @@ ADDRESS_OFFSET = 100
 _MIN_MEMBERS_FOR_ELECTION = 3
 """The size of the smallest cluster that can elect a leader while one member is partitioned."""
 
+
+def _initial_fault(name: str, description: str, *actions: tuple[float, FaultKind]) -> NamedFault:
+    """Define a fault that exists only before a procedure, so the gate never has to order it."""
+    return node_fault(name, description, *actions, order=GateOrder.NORMAL)
+
+
 _F = FaultKind
 _RECOVERY_FAULTS = (
     *(
-        NamedFault(kind.value, f"the {db} file is corrupted and the servers are killed", ((0.0, kind), (0.0, _F.CRASH)))
+        _initial_fault(
+            kind.value, f"the {db} file is corrupted and the servers are killed", (0.0, kind), (0.0, _F.CRASH)
+        )
         for db, kind in zip(DATABASES, (_F.NB_DAMAGED, _F.SB_DAMAGED), strict=True)
     ),
     *(
-        NamedFault(f"{db}-deleted", f"the {db} file and its Raft header are moved aside, and the servers are killed")
+        _initial_fault(
+            f"{db}-deleted", f"the {db} file and its Raft header are moved aside, and the servers are killed"
+        )
         for db in DATABASES
     ),
-    NamedFault("kicked", "the servers are kicked from nb and sb, and the pod keeps restarting"),
-    NamedFault("new-address", "the node restarts with a different IP address"),
-    NamedFault("node-deleted", "the node is powered off and its Node object is deleted", ((0.0, _F.NODE_DOWN),)),
-    NamedFault("retried-write", "the node loses the nb leadership during a write, which the client then retries"),
+    _initial_fault("kicked", "the servers are kicked from nb and sb, and the pod keeps restarting"),
+    _initial_fault("new-address", "the node restarts with a different IP address"),
+    _initial_fault("node-deleted", "the node is powered off and its Node object is deleted", (0.0, _F.NODE_DOWN)),
+    _initial_fault("retried-write", "the node loses the nb leadership during a write, which the client then retries"),
 )
 
 INITIAL_FAULTS = {
     **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
     **{fault.name: fault for fault in (*MISCONFIGURATIONS, *_RECOVERY_FAULTS)},
-    OLD_FILES: NamedFault(OLD_FILES, "the spare node is a former member and still has its database files"),
-    LEADS: NamedFault(LEADS, "the member leads nb and sb, or the spare node wins its first election in nb"),
+    OLD_FILES: _initial_fault(OLD_FILES, "the spare node is a former member and still has its database files"),
+    LEADS: _initial_fault(LEADS, "the member leads nb and sb, or the spare node wins its first election in nb"),
 }
 """The faults that can be injected before a procedure: all node faults, plus some that only a recovery can fix."""
 

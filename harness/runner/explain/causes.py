@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
-from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultKind
+from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, ServerEffect
 from harness.cluster.names import CONTROLLER
 from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.cluster.runs.quorum import QuorumSample
@@ -33,7 +33,6 @@ STALL_ONSET = 3.0
 TRANSFER_EFFECT_SECONDS = 30.0
 """The seconds after a leadership transfer within which the leader checker reacts to it. It polls every 5 or 15 s."""
 
-_HARMLESS_FAULTS = (*CLEARING_FAULTS, FaultKind.KEEP_COPY)
 _TEMPLATE_METHODS = ("set_env", "restart_rollout")
 _STOP_DESCRIPTIONS = {
     StopReason.ROLLOUT: "the ReplicaSet deleted the pod on {node} for the rollout",
@@ -84,7 +83,9 @@ class CauseFinder:
         self._faults = [
             (at, fault)
             for at, fault, had_effect in fired
-            if had_effect and fault.kind not in _HARMLESS_FAULTS and is_injected(fault)
+            if had_effect
+            and FAULT_PROPERTIES[fault.kind].effect is not ServerEffect.NOT_A_FAILURE
+            and is_injected(fault)
         ]
         self._fault_history = FaultHistory()
         for at, fault, had_effect in fired:

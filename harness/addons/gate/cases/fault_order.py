@@ -15,21 +15,13 @@ from typing import NamedTuple
 
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.rehearsal.case import PlannedFault, Position
-from harness.rehearsal.faults.catalogue import COMMAND_FAULTS
+from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, GateOrder, get_fault
 from harness.rehearsal.search.single_faults import InjectionPoint
 
 INTERRUPTION = "operator-dies"
 _COMMAND_FAULTS = tuple(fault.name for fault in COMMAND_FAULTS)
-_LASTING_FAULTS = ("node-loss", "slow-start")
-"""The faults that outlast most procedures, so that a resumed run meets them too."""
-_DISABLING_FAULTS = (*_LASTING_FAULTS, "restart", "says-ready", "partition", "nb-only", "sb-only", "disk-full")
-"""The faults that leave a member down or slow for longer than an operator needs to notice it."""
-_INTERVALS = {
-    **dict.fromkeys(("second-operator", "other-operator", "template", "foreign-resume", "lost-answer"), 1),
-    **dict.fromkeys(("stop", "delay", "loss", "reorder", "slow-disk", "stale-view", "slow-answers", "clock"), 8),
-}
-"""How rarely each fault type is tried early. Interference often reveals a mistake, and a short delay seldom does."""
-_DEFAULT_INTERVAL = 3
+_INTERVALS = {GateOrder.EARLY: 1, GateOrder.BEFORE_STOP: 3, GateOrder.NORMAL: 3, GateOrder.LATE: 8}
+"""How rarely a fault type is tried early."""
 
 
 class Priority(IntEnum):
@@ -68,7 +60,7 @@ def order_faults(
     effective = [fault for fault in faults if sites[fault].is_effective]
     at_changes = (fault for fault in faults if fault.step in changed_steps)
     interruptions = (fault for fault in faults if fault.trouble == INTERRUPTION)
-    before_stops = (fault for fault in effective if sites[fault].stop and fault.trouble in _DISABLING_FAULTS)
+    before_stops = (fault for fault in effective if sites[fault].stop and _get_order(fault) is GateOrder.BEFORE_STOP)
     lasting = (fault for fault in effective if fault.trouble == "node-loss" or _is_slow_from_start(fault))
     groups = {
         Priority.CHANGED_STEP: _alternate_types(_keep_first(at_changes, lambda fault: (fault.step, fault.trouble))),
@@ -91,6 +83,10 @@ def order_faults(
         for fault in group:
             ordered.setdefault(fault, priority)
     return ordered
+
+
+def _get_order(fault: PlannedFault) -> GateOrder:
+    return get_fault(fault.trouble).gate_order
 
 
 def _is_slow_from_start(fault: PlannedFault) -> bool:
@@ -131,10 +127,7 @@ def _order_by_novelty(faults: Sequence[PlannedFault], sites: Mapping[PlannedFaul
     in_state = _count_earlier(faults, lambda fault: (in_step[fault], sites[fault].state, fault.trouble))
     by_novelty = sorted(faults, key=in_state.__getitem__)
     in_type = _count_earlier(by_novelty, lambda fault: (in_step[fault], fault.trouble))
-    return sorted(
-        by_novelty,
-        key=lambda fault: (in_step[fault], in_type[fault] * _INTERVALS.get(fault.trouble, _DEFAULT_INTERVAL)),
-    )
+    return sorted(by_novelty, key=lambda fault: (in_step[fault], in_type[fault] * _INTERVALS[_get_order(fault)]))
 
 
 def describe_plan_sites(
