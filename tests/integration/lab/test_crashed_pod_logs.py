@@ -49,7 +49,7 @@ def connect_as(lab: Lab, *roles: str) -> tuple[str, ...]:
             urllib.request.urlopen(request, context=context, timeout=30).close()
     kubeconfig = lab.folder / "service-account"
     lab.server.write_kubeconfig(kubeconfig, token=lab.server.token_for("kube-system", "ovnswap"))
-    cluster = ("--context", "ovnswap-lab", "--allow-cluster", lab.server.identity())
+    cluster = ("--context", "ovnswap-lab", "--allow-cluster", lab.server.cluster_uid())
     return "--backend", "kube", "--kubeconfig", str(kubeconfig), *cluster
 
 

@@ -34,7 +34,7 @@ def test_status_pod_publishes_failure_until_its_service_account_has_roles(
     shutil.copy(lab.kubeconfig.with_suffix(".crt"), tmp_path / "ca.crt")
     (tmp_path / "textfile").mkdir()
     url = urlsplit(lab.server.url)
-    config = in_cluster.settings(lab.server.identity(), url.hostname, url.port)
+    config = in_cluster.settings(lab.server.cluster_uid(), url.hostname, url.port)
     arguments, environment = in_cluster.command("status", config, "node", str(tmp_path))
     metrics = tmp_path / "textfile" / "ovnswap.prom"
 

@@ -71,7 +71,7 @@ class ExamplePod:
             monkeypatch.setattr(module, "ExecJob", exec_job)
 
     def _authorize(self, verb: str, resource: str, group: str, namespace: str, name: str) -> None:
-        user = self._access.user(f"Bearer {self._access.token}")
+        user = self._access.authenticate(f"Bearer {self._access.token}")
         try:
             self._access.check(user, RequestAttributes(verb, resource, group, namespace, name))
         except Refusal as refusal:

@@ -83,7 +83,7 @@ def test_plan_asks_for_cluster_if_node_is_not_in_example() -> None:
 
 @pytest.mark.parametrize("lab", [SIM, ("--members", "3"), ("--seed", "1"), ("--initial-fault", f"wipe@{OLD_NODE}")])
 def test_status_gives_verdict_for_explicitly_requested_lab(lab: tuple[str, str]) -> None:
-    variable = {f"OVNSWAP_{lab[0].removeprefix('--').upper()}": lab[1]}
+    variable = {f"OVNSWAP_{lab[0].removeprefix('--').replace('-', '_').upper()}": lab[1]}
     for result in (ovnswap("status", "--exit-code", *lab), ovnswap("status", "--exit-code", env=variable)):
         assert result.exit_code == (ExitCode.REFUSED if lab[0] == "--initial-fault" else ExitCode.OK)
         assert "safe to work" in result.stdout.splitlines()[0]

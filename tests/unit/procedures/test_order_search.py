@@ -168,7 +168,9 @@ class KicksLast(OrderSearch):
 def test_forced_kick_order_costs_more_than_best_order(forced, members, verb, steered, forced_cost, best_cost) -> None:
     usual = change(members, verb)
     result = [
-        find_best_order(kind(usual.initial_state, usual.target_members, steered=steered, careful=True)).cost
+        find_best_order(
+            kind(usual.initial_state, usual.target_members, has_deletion_cost=steered, guarded_commands_only=True)
+        ).cost
         for kind in (forced, OrderSearch)
     ]
     assert [(item.without, item.exposed, item.restarts) for item in result] == [forced_cost, best_cost]
