@@ -110,7 +110,7 @@ def test_retarget_adapts_node_names_addresses_and_replicas_to_other_cluster(memb
 
 def test_runbook_that_checks_both_databases_does_not_kick_while_member_is_down(tmp_path):
     run = run_with_fault("0:before:node-loss@sh-m2")
-    assert (run.code, run.faults, [entry for entry in run.changes if "kick" in entry.typed]) == (1, (), [])
+    assert (run.code, run.failures, [entry for entry in run.changes if "kick" in entry.typed]) == (1, (), [])
     (path := tmp_path / "page.md").write_text(
         (OPERATOR_RUNBOOKS / "replace.zh.md").read_text().replace("# kubectl ko sb status", "# date")
     )
@@ -128,7 +128,7 @@ def test_runbook_that_checks_both_databases_does_not_kick_while_member_is_down(t
 def test_runbook_stops_at_command_that_fails_after_fault(fault, method):
     """After the node loss, the operator stops between the two kicks. The member that was not kicked is harmless."""
     run = run_with_fault(fault, method=method)
-    assert (run.code, run.faults) == (1, ())
+    assert (run.code, run.failures) == (1, ())
     assert not any("label" in entry.typed for entry in run.changes)
 
 

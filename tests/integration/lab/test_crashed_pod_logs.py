@@ -64,7 +64,7 @@ def crash_all_pods(lab: Lab) -> None:
             if not running:
                 return
             for pod in (pod for pod in running if pod.name in cluster.machines.containers):
-                cluster.machines.containers[pod.name].printed.append("write failed (No space left on device)")
+                cluster.machines.containers[pod.name].log_lines.append("write failed (No space left on device)")
                 cluster.inject(Fault(FaultKind.CRASH, (pod.node,)))
             lab.server.clock.skip(1.0)
         pytest.fail("the pods did not enter CrashLoopBackOff")

@@ -52,7 +52,7 @@ def test_kube_executor_reads_log_of_previous_container(lab: Lab) -> None:
         assert not executor.previous_log(pod.name, 2).ok
 
         def crash() -> None:
-            lab.cluster.machines.containers[pod.name].printed.extend(["first", "second", "third"])
+            lab.cluster.machines.containers[pod.name].log_lines.extend(["first", "second", "third"])
             lab.cluster.inject(Fault(FaultKind.CRASH, (pod.node,)))
 
         lab.server.call_between_requests(crash)

@@ -44,7 +44,7 @@ def no_renewals(real: KubernetesExecutor, patch: pytest.MonkeyPatch) -> None:
 
 
 def test_acquire_fails_and_names_lock_holder(lab, real, other) -> None:
-    real.lock.step = "3/9 kick"
+    real.lock.current_step = "3/9 kick"
     lab.sleep(lease.RENEW_INTERVAL)
     with pytest.raises(Locked, match=r"on .* \(process \d+\), run this-run, .*at step 3/9 kick") as refused:
         other().acquire("run-2")
@@ -57,7 +57,7 @@ def test_lock_is_taken_over_after_ttl_without_renewal(lab, real, other) -> None:
         lab.sleep(lease.TTL + 1.0)
         began = lab.now()
         left = other().acquire("run-2")
-    assert (left.run_id, left.live) == ("this-run", False)
+    assert (left.run_id, left.is_valid) == ("this-run", False)
     assert lab.now() - began >= lease.TTL
     with pytest.raises(StepFailed, match=r"run-2.*ovnswap lock show"):
         real.scale(CENTRAL, 2)
@@ -71,7 +71,7 @@ def test_live_run_keeps_lock_despite_clock_skew(real, other, ahead: float) -> No
 
 
 def test_run_stops_trusting_unrenewed_lock_before_it_expires(lab, real) -> None:
-    real.api.patience = 0.0
+    real.api.base_retry_timeout = 0.0
     with pytest.MonkeyPatch.context() as patch:
         no_renewals(real, patch)
         lab.sleep(55.0)

@@ -288,7 +288,7 @@ def test_rollout_is_not_in_progress_if_last_outdated_pod_is_terminating(lab) -> 
 
 def test_lock_writes_current_step_only_to_own_run_record(lab, real) -> None:
     earlier = RunRecord("earlier", "add", SPARE, state="done", step="31/31 last")
-    real.lock.step = "2/25 back up"
+    real.lock.current_step = "2/25 back up"
     real.lock.save_runs((earlier, RunRecord(real.lock.run_id, "remove", THIRD)))
     notes = lab.kube.store.get("Lease", "kube-system", lease.LEASE_NAME)["metadata"]["annotations"]
     steps = {item.run_id: item.step for item in run_record.load(notes[lease._RUNS_ANNOTATION])}

@@ -582,7 +582,7 @@ def test_acquire_retries_conflicts_and_transient_errors_but_not_forbidden(lab, r
 
 
 def test_lease_shows_current_step_immediately_and_describes_holder(real):
-    real.lock.step = "3 of 9"
+    real.lock.current_step = "3 of 9"
     holder = replace(lease.read(real.api, "kube-system"), user="wang", host="here", pid=7, acquired_at="noon")
     renewed, expired = (replace(holder, seconds_since_renewal=age).describe() for age in (-3, 70))
     assert mentions(renewed, "wang", "here", "this-run", "noon", "3 of 9")
@@ -617,7 +617,7 @@ def test_released_lock_is_not_renewed_even_if_release_request_failed(real):
     lock = real.lock
     intercept_once(real, "replace", failing(503))
     real.close()
-    lock.step = "late"
+    lock.current_step = "late"
     assert lease.read(real.api, "kube-system").step == ""
 
 

@@ -140,7 +140,7 @@ def test_no_safe_point_between_stopping_servers_and_first_voter():
     ],
 )
 def test_request_is_formatted_as_command_arguments(plan_request, expected):
-    assert plan_request.typed == expected
+    assert plan_request.quoted_arguments == expected
 
 
 @pytest.mark.parametrize(

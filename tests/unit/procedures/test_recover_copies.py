@@ -63,7 +63,7 @@ def write_unreplicated(lab: LabExecutor, node: str) -> bool:
     Return False if the leader has already stepped down.
     """
     if lab.name == "sim":
-        server = lab.machines.named(node).server(NB)
+        server = lab.machines.find_by_name(node).server(NB)
         server.execute("alone", lambda _committed: None)
         succeeded = server.change_election_timer(TIMER).ok
         lab.sleep(1)  # Wait for the disk to sync.

@@ -99,7 +99,7 @@ def test_remove_chassis_deletes_row_from_real_sb(named):
     executors.import_backend("ovsdb")
     with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=1, versions=V1_13_OVS_3_1))) as lab:
         node, other = lab.view().nodes
-        socket = lab.machines.hosts[node.name].socket(Database.SB)
+        socket = lab.machines.hosts[node.name].database_socket_path(Database.SB)
 
         def sbctl(*words: str) -> str:
             command = ["ovn-sbctl", f"--db=unix:{socket}", "--no-leader-only", *words]

@@ -243,7 +243,7 @@ def test_observer_reuses_last_view_unless_backend_has_ordered_events(capabilitie
     observer, _ = create_observer(*capabilities)
     if has_view:
         observer.look(healthy(3).view())
-    assert observer.now() is not None
+    assert observer.current_view() is not None
     assert observer.lab.looks == polls
 
 
