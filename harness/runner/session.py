@@ -212,13 +212,6 @@ class Observer:
         view = self.last or self.lab.view()
         return [node.address for node in view.nodes if node.name in names]
 
-    def attended(self, executor: LabExecutor, actor: str = OPERATOR) -> ObservedExecutor:
-        """Wrap ``executor`` so that the changes of ``actor`` are reported to this observer.
-
-        Scenarios written for the first release use this method.
-        """
-        return ObservedExecutor(executor, self, actor)
-
     def ended(self, how: str, reason: str, acts: int) -> None:
         """Report to the monitor that one execution of a plan has ended.
 

@@ -184,16 +184,6 @@ class KindExecutor(KubernetesExecutor):
         """Release the lock so that another run can change the cluster. Afterwards, use this object only for faults."""
         super().close()
 
-    def cli_environment(self, kubeconfig: Path | None = None) -> dict[str, str]:
-        """Return the environment variables that let ``ovnswap`` reach this cluster through the ``kube`` backend."""
-        connection = self.api.connection
-        return {
-            "OVNSWAP_BACKEND": "kube",
-            "OVNSWAP_KUBECONFIG": str(kubeconfig or connection.source),
-            "OVNSWAP_CONTEXT": connection.context,
-            "OVNSWAP_ALLOW_CLUSTER": self.installation.uid,
-        }
-
     # -- remaining executor methods ------------------------------------------------------------------------------------
 
     @property

@@ -108,14 +108,6 @@ def choose_order(view: ClusterView, after: tuple[str, ...], *, fewest_restarts: 
     return find_any_order(update_list_before_kick=False)
 
 
-def build_initial_state(
-    view: ClusterView, after: tuple[str, ...]
-) -> tuple[tuple[str, ...], ModelState, dict[Template, tuple[str, ...]]]:
-    """Return the hosts that are involved in ovn-central, the initial model state, and each NODE_IPS value in use."""
-    model = from_view.build_initial_model(view, after)
-    return model.hosts, model.state, model.node_ips
-
-
 def build_pause_steps(addresses: tuple[str, ...]) -> list[Step]:
     """Return steps that set minReadySeconds, pause the rollout and then set NODE_IPS, so that no pod restarts yet."""
     return [*_build_rollout_control_steps(), steps.SetEnv("Deployment", CENTRAL, "NODE_IPS", addresses=addresses)]

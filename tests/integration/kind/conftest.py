@@ -10,7 +10,7 @@ import pytest
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kind.executor import KindExecutor
 from tests.support.kind.installation import SPEC, is_settled
-from tests.support.kind.operators import Operator
+from tests.support.kind.operators import Operator, cli_environment
 from tests.support.kind.outcomes import Client
 from tests.support.kind.restricted_users import Users
 
@@ -56,7 +56,7 @@ def users(request: pytest.FixtureRequest) -> Iterator[Users]:
 def create_operator(lab: KindExecutor, users: Users, directory: Path) -> Operator:
     """Return an operator who has exactly the roles in ``ci/rbac.yaml``."""
     kubeconfig = users.bound_to_the_shipped_roles(directory / "kubeconfig")
-    return Operator(lab, lab.cli_environment(kubeconfig), directory / "state")
+    return Operator(lab, cli_environment(lab, kubeconfig), directory / "state")
 
 
 @pytest.fixture

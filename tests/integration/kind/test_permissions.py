@@ -11,7 +11,7 @@ from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from tests.support.export_requests import EXPORT_ONLY_PERMISSIONS
 from tests.support.kind.objects import objects
-from tests.support.kind.operators import CommandResult, Operator
+from tests.support.kind.operators import CommandResult, Operator, cli_environment
 from tests.support.kind.restricted_users import Permission, Users, is_allowed, shipped_permissions
 
 pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1800)]
@@ -41,7 +41,7 @@ def test_apply_is_refused_for_each_missing_permission(
     wait_for_roles(shared_lab, configs, permissions, context)
 
     def refused(number: int) -> CommandResult:
-        operator = Operator(shared_lab, shared_lab.cli_environment(configs[number]), tmp_path / f"state-{number}")
+        operator = Operator(shared_lab, cli_environment(shared_lab, configs[number]), tmp_path / f"state-{number}")
         try:
             return operator.type("apply", "remove", node)
         finally:

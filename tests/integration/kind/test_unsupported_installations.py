@@ -22,7 +22,7 @@ from harness.executors.kind.executor import KindExecutor, run_lab_script
 from harness.executors.kube.api import ApiRequestError
 from tests.support.kind.installation import SPEC, is_settled
 from tests.support.kind.objects import objects
-from tests.support.kind.operators import Operator
+from tests.support.kind.operators import Operator, cli_environment
 
 pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(1200)]
 
@@ -119,9 +119,7 @@ def copy_deployment(lab: KindExecutor) -> Object:
 @pytest.fixture
 def namespace_admin(shared_lab: KindExecutor, tmp_path: Any) -> Iterator[Operator]:
     """Return an administrator whose commands use the second namespace."""
-    operator = Operator(
-        shared_lab, {**shared_lab.cli_environment(), "OVNSWAP_NAMESPACE": NAMESPACE}, tmp_path / "state"
-    )
+    operator = Operator(shared_lab, {**cli_environment(shared_lab), "OVNSWAP_NAMESPACE": NAMESPACE}, tmp_path / "state")
     try:
         yield operator
     finally:
@@ -166,7 +164,7 @@ def test_status_requires_namespace_if_there_are_two_installations(
     shared_lab: KindExecutor, create_object, namespace_admin: Operator, tmp_path: Any
 ) -> None:
     create_object("deployment", CENTRAL, copy_deployment(shared_lab))
-    unnamed = Operator(shared_lab, shared_lab.cli_environment(), tmp_path / "unnamed")
+    unnamed = Operator(shared_lab, cli_environment(shared_lab), tmp_path / "unnamed")
     try:
         result = unnamed.type("status")
         assert result.code == ExitCode.REFUSED

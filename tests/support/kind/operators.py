@@ -192,3 +192,14 @@ class Operator:
     def close(self) -> None:
         for running in self._runs:
             running.close()
+
+
+def cli_environment(lab: KindExecutor, kubeconfig: Path | None = None) -> dict[str, str]:
+    """Return the environment variables that let ``ovnswap`` reach ``lab`` through the ``kube`` backend."""
+    connection = lab.api.connection
+    return {
+        "OVNSWAP_BACKEND": "kube",
+        "OVNSWAP_KUBECONFIG": str(kubeconfig or connection.source),
+        "OVNSWAP_CONTEXT": connection.context,
+        "OVNSWAP_ALLOW_CLUSTER": lab.installation.uid,
+    }

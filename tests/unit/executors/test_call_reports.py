@@ -26,7 +26,7 @@ UNREPORTED = {
         connect_as_client probe_client_ports
     """,
     "they manage the lab, its lock or its clock": """
-        acquire at_next_election check_can_change cli_environment client close dry_run guard leftovers overhear
+        acquire at_next_election check_can_change client close dry_run guard leftovers overhear
         release_lock require reset_time_origin where
     """,
     "they prepare a cluster before a run": "choose_leader readdress retry_write",

@@ -19,6 +19,7 @@ from harness.errors import Inconclusive, OvnswapError
 from harness.executor import Capability, Reply, WaitTimeout
 from harness.procedures import remedies
 from harness.procedures.planning import order_search, order_steps
+from harness.procedures.planning._order import from_view
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.cluster_descriptions import AT, NAMES, abbreviate_addresses, build_cluster
@@ -235,7 +236,8 @@ def format_advice(checks):
 def format_moves(members, options, view):
     """List the possible next commands with their ``OrderCost`` and the resulting pods and NODE_IPS."""
     after = tuple(AT[name] for name in members)
-    hosts, first, _ = order_steps.build_initial_state(view, after)
+    initial = from_view.build_initial_model(view, after)
+    hosts, first = initial.hosts, initial.state
 
     def names(mask):
         return "".join(view.name_at(host) for at, host in enumerate(hosts) if mask >> at & 1)
