@@ -32,16 +32,20 @@ class OvnswapError(Exception):
 
     ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix or the next command to run.
     ``kind`` identifies the problem for a caller that handles it specially. It is neither printed nor stored.
+    ``unlabeled_member`` names the member whose missing label stopped a run, so that a rehearsal can find the cause.
     """
 
     exit_code: ExitCode = ExitCode.FAILED
 
-    def __init__(self, seen: str, *, why: str = "", todo: str = "", kind: Enum | None = None) -> None:
+    def __init__(
+        self, seen: str, *, why: str = "", todo: str = "", kind: Enum | None = None, unlabeled_member: str = ""
+    ) -> None:
         super().__init__(seen)
         self.seen = seen
         self.why = why
         self.todo = todo
         self.kind = kind
+        self.unlabeled_member = unlabeled_member
 
     def __str__(self) -> str:
         return " ".join(

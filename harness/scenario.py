@@ -203,7 +203,7 @@ def _check_property_ids(outcome: Outcome, property_ids: Collection[str]) -> None
 
 
 def _explain_violations(outcome: Outcome, violations: Sequence[Violation], evaluation: Evaluation) -> str:
-    _, reasons = give_verdict(RunFindings.from_problems([str(violation) for violation in violations]))
+    _, reasons = give_verdict(RunFindings.from_problems(violations))
     # Another violation usually explains a stall too.
     if evaluation.outages and violations[0] == evaluation.outages[0].violation:
         explanation = outcome._session.explain_stall(outcome.history, evaluation.outages[0])

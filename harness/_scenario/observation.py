@@ -26,6 +26,9 @@ from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.executors.call_reports import is_observed
 from harness.invariants import Invariant
+from harness.invariants.base import (
+    RunNote,
+)
 from harness.procedures.plan import Plan
 from harness.procedures.steps.client_ports import probe_members
 from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
@@ -207,7 +210,7 @@ def _explain_error(session: ScenarioExecutor, error: Exception, *, is_own_code: 
     """Add the run's events to ``error``. If it is a Python error in the user's code, no change or fault caused it."""
     session.trace.record_crash(session.now(), error, session.observer.last)
     session.finish()
-    explanation = session.explain(session.monitor.violations, [str(error) or repr(error)])
+    explanation = session.explain(session.monitor.violations, [RunNote(str(error) or repr(error))])
     if is_own_code:
         problem = f"the block raised {type(error).__name__} after these events"
         explanation = Explanation(problem, events=explanation.events)

@@ -19,6 +19,9 @@ from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.runs.explanation import Explanation, format_clock
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
+from harness.invariants.base import (
+    Reason,
+)
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.report.scenario_runs import current_log
@@ -179,7 +182,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self._record_quorum_losses()
         self._explainer = FailureExplainer(self.observer, names_step_classes=True)
 
-    def explain(self, violations: Sequence[Violation], problems: Sequence[str]) -> Explanation:
+    def explain(self, violations: Sequence[Violation], problems: Sequence[Reason]) -> Explanation:
         assert self._explainer is not None
         self._explanation = self._explainer.explain(violations, problems)
         return self._explanation

@@ -128,7 +128,7 @@ def report_outcome(context: click.Context, outcome: RunOutcome, options: RunOpti
     if outcome.error is not None:
         raise outcome.error
     if outcome.exit_code is not ExitCode.OK:
-        problems = (*outcome.failures, *(outcome.end.problems if outcome.end is not None else ()))
+        problems = (*outcome.failures, *map(str, outcome.end.problems if outcome.end is not None else ()))
         summary = (
             "there was an outage"
             if outcome.end is None or problems[0] in outcome.quorum_loss_messages

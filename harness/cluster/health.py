@@ -13,19 +13,15 @@ from itertools import combinations
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
 from harness.cluster.failure_templates import LOG_LAG
-from harness.cluster.problem_tags import ForeignServer, ProblemKind, StaleMembers, Unresponsive
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import CHANGE_PENDING, STALE_MEMBER, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.unqueried import describe_missing_leader, find_unqueried_voters
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import tag
 
 MAX_LAG = 16
 """The number of entries by which a caught-up voter may lag behind the leader.
 
 With a busy client, this many entries can be in the process of being replicated.
 """
-CHANGE_PENDING = "membership change pending"
-"""The phrase for a pending membership change. To detect that problem, use ``ProblemKind.CHANGE_PENDING``."""
 
 
 def majority(members: int) -> int:
@@ -149,7 +145,7 @@ def rival_leaders(view: ClusterView, database: Database) -> list[tuple[str, Memb
     return [leader for leader in others if (leader[1].cluster_id, leader[1].term) == (pair[1].cluster_id, pair[1].term)]
 
 
-def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
+def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[HealthProblem]:
     """Return the reasons why the leader cannot accept a membership change now.
 
     A second leader in the same term is not reported if its host is in ``ignore``.
@@ -162,20 +158,21 @@ def leader_problems(view: ClusterView, database: Database, ignore: Iterable[str]
         return [describe_missing_leader(view, database)]
     if len(leaders) > 1:
         claims = ", ".join(f"{node} (term {status.term})" for node, status in leaders)
-        return [with_symptom(f"{database}: more than one server claims to be the leader: {claims}", "several leaders")]
+        text = f"{database}: more than one server claims to be the leader: {claims}"
+        return [HealthProblem(text, Symptom("several leaders"))]
     node, leader = leaders[0]
     if view.leader_is_derived(database):
         text = f"the status of the {database} leader on {node} is missing; only a follower reports it as leader"
-        return [with_symptom(text, "leader not queried", node)]
-    messages = []
+        return [HealthProblem(text, Symptom.on("leader not queried", node))]
+    found = []
     if not leader.own_term_committed:
         uncommitted = count_noun(leader.uncommitted, "uncommitted entry", "uncommitted entries")
         text = f"{database} leader on {node} has not committed an entry in its current term yet ({uncommitted})"
-        messages.append(with_symptom(text, "term not committed", node))
+        found.append(HealthProblem(text, Symptom.on("term not committed", node)))
     if leader.change_pending:
-        text = with_symptom(f"{database} leader on {node} has a {CHANGE_PENDING}", "change pending", node)
-        messages.append(tag(text, ProblemKind.CHANGE_PENDING))
-    return messages
+        text = f"{database} leader on {node} has a membership change pending"
+        found.append(HealthProblem(text, Symptom.on(CHANGE_PENDING, node)))
+    return found
 
 
 def duplicate_hosts(view: ClusterView, database: Database) -> dict[str, int]:
@@ -183,32 +180,34 @@ def duplicate_hosts(view: ClusterView, database: Database) -> dict[str, int]:
     return {host: count for host, count in Counter(member_hosts(view, database)).items() if count > 1}
 
 
-def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Return a problem message for each of the :func:`duplicate_hosts` that is not in ``ignore``."""
-    messages = []
+def duplicate_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[HealthProblem]:
+    """Return a problem for each of the :func:`duplicate_hosts` that is not in ``ignore``."""
+    found = []
     for host, count in duplicate_hosts(view, database).items():
         if host not in ignore:
             text = f"{database} has {count} servers configured at {host}, and all but one are stale members"
-            messages.append(tag(with_symptom(text, "stale member", host), StaleMembers(host)))
-    return messages
+            found.append(HealthProblem(text, Symptom.on(STALE_MEMBER, host)))
+    return found
 
 
-def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Return a problem message for each server that belongs to another Raft cluster and is not a member of this one.
+def foreign_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[HealthProblem]:
+    """Return a problem for each server that belongs to another Raft cluster and is not a member of this one.
 
     Servers on the hosts in ``ignore`` are skipped. :func:`server_problems` performs this check for members.
     """
     here = {_identify_entry(entry) for entry in members(view, database)}
-    messages = []
+    found = []
     for node, status in view.statuses(database):
         sid4, host = _identify(status)
         if is_foreign(view, database, status) and (sid4, host) not in here and host not in ignore:
             text = f"{database} server {sid4} on {node} belongs to another cluster ({status.cluster_id})"
-            messages.append(tag(with_symptom(text, "foreign server", node), ForeignServer(sid4)))
-    return messages
+            found.append(HealthProblem(text, Symptom.on("foreign server", node), foreign_sid4=sid4))
+    return found
 
 
-def server_problems(view: ClusterView, database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
+def server_problems(
+    view: ClusterView, database: Database, entry: ServerEntry, leader: MemberStatus
+) -> list[HealthProblem]:
     """Return the first problem of a configured server, or an empty list.
 
     The server may be unresponsive, removed, terminating, in another cluster, not following the leader, or behind in its
@@ -225,7 +224,7 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
         text = "does not respond"
         if host in find_unqueried_voters(view, database):
             text = f"still votes, but cannot be queried; check the kubelet on {view.name_at(host)}"
-        return [tag(_describe_server(database, entry, text, "unresponsive"), Unresponsive(host))]
+        return [_describe_server(database, entry, text, UNRESPONSIVE)]
     if not status.is_member:
         text = f"is not an active member: its status is {status.status!r}"
         return [_describe_server(database, entry, text, f"status {status.status}")]
@@ -245,7 +244,7 @@ def server_problems(view: ClusterView, database: Database, entry: ServerEntry, l
 
 def _find_log_problems(
     database: Database, entry: ServerEntry, *, follower: MemberStatus, leader: MemberStatus
-) -> list[str]:
+) -> list[HealthProblem]:
     """Report a problem if the server is lagging, or if the leader has stopped sending it new entries."""
     if _is_unacknowledged(entry, follower, leader) and not is_lagging(entry, leader):
         text = "receives no new entries, because it has not acknowledged the previous ones"
@@ -265,10 +264,10 @@ def _is_unacknowledged(entry: ServerEntry, follower: MemberStatus, leader: Membe
     return entry.next_index < leader.log_end and entry.next_index < follower.log_end
 
 
-def _describe_server(database: Database, entry: ServerEntry, text: str, symptom: str) -> str:
-    """Return the message that the configured server ``entry`` has the problem ``text``."""
+def _describe_server(database: Database, entry: ServerEntry, text: str, symptom: str) -> HealthProblem:
+    """Return the problem ``text`` of the configured server ``entry``."""
     host = host_of(entry.address)
-    return with_symptom(f"{database} server {entry.sid4} at {host} {text}", symptom, host)
+    return HealthProblem(f"{database} server {entry.sid4} at {host} {text}", Symptom.on(symptom, host))
 
 
 def unconnected_followers(view: ClusterView, database: Database) -> list[tuple[MemberStatus, MemberStatus]]:
@@ -286,14 +285,15 @@ def unconnected_followers(view: ClusterView, database: Database) -> list[tuple[M
     return pairs
 
 
-def connection_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[str]:
-    """Return a problem message for each :func:`unconnected_followers` pair that has no host in ``ignore``."""
+def connection_problems(view: ClusterView, database: Database, ignore: Iterable[str] = ()) -> list[HealthProblem]:
+    """Return a problem for each :func:`unconnected_followers` pair that has no host in ``ignore``."""
     pairs = [
         (host_of(first.address), host_of(second.address)) for first, second in unconnected_followers(view, database)
     ]
     return [
-        with_symptom(
-            f"{database} servers at {first} and {second} cannot connect to each other", "unconnected", first, second
+        HealthProblem(
+            f"{database} servers at {first} and {second} cannot connect to each other",
+            Symptom.on("unconnected", first, second),
         )
         for first, second in pairs
         if not {first, second}.intersection(ignore)
@@ -326,7 +326,7 @@ def storing_hosts(view: ClusterView, database: Database) -> frozenset[str]:
     return live & {host_of(entry.address) for entry in pair[1].servers if not is_lagging(entry, pair[1])}
 
 
-def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -> list[str]:
+def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -> list[HealthProblem]:
     """Report a problem if the server :func:`is_lagging`."""
     if not is_lagging(entry, leader):
         return []
@@ -339,26 +339,26 @@ def lag_problems(database: Database, entry: ServerEntry, leader: MemberStatus) -
 
 def problems(
     view: ClusterView, database: Database, *, ignore: Iterable[str] = (), ghosts: Iterable[str] = ()
-) -> list[str]:
+) -> list[HealthProblem]:
     """Return the health problems of one database.
 
     Servers on the hosts in ``ignore`` may be in any state. Each host in ``ghosts`` may have a stale member in addition
     to its running server.
     """
     skipped = frozenset(ignore)
-    messages = leader_problems(view, database, skipped)
+    found = leader_problems(view, database, skipped)
     pair = view.leader(database)
     if pair is None or view.leader_is_derived(database):
-        return messages
-    messages += duplicate_problems(view, database, ghosts)
-    messages += foreign_problems(view, database, skipped)
+        return found
+    found += duplicate_problems(view, database, ghosts)
+    found += foreign_problems(view, database, skipped)
     for entry in pair[1].servers:
         if host_of(entry.address) not in skipped:
-            messages += server_problems(view, database, entry, pair[1])
-    return messages or connection_problems(view, database, skipped)
+            found += server_problems(view, database, entry, pair[1])
+    return found or connection_problems(view, database, skipped)
 
 
-def all_problems(view: ClusterView, *, ignore: Iterable[str] = (), ghosts: Iterable[str] = ()) -> list[str]:
+def all_problems(view: ClusterView, *, ignore: Iterable[str] = (), ghosts: Iterable[str] = ()) -> list[HealthProblem]:
     """Return the :func:`problems` of both databases."""
     skipped = frozenset(ignore)
     return [problem for database in DATABASES for problem in problems(view, database, ignore=skipped, ghosts=ghosts)]
@@ -380,7 +380,7 @@ def removed_everywhere(view: ClusterView, database: Database, host: str, *, igno
     """
     pair = view.leader(database)
     if pair is None:
-        return describe_missing_leader(view, database)
+        return describe_missing_leader(view, database).text
     node, leader = pair
     if leader.entry_at(host):
         return f"{database} leader on {node} still lists a member at {host}"

@@ -8,10 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from harness.cluster.addresses import host_of
-from harness.cluster.problem_tags import NoLeader
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Report, ServerEntry
-from harness.util.tagged_text import tag
 
 _NO_POD = "the node is NotReady or deleted, and has no running pod in which to query its servers"
 
@@ -47,13 +45,13 @@ def find_unqueried_leader(view: ClusterView, database: Database) -> str:
     return ""
 
 
-def describe_missing_leader(view: ClusterView, database: Database) -> str:
-    """Return the problem message for a view without the status of a leader. The database may still have one."""
+def describe_missing_leader(view: ClusterView, database: Database) -> HealthProblem:
+    """Return the problem of a view without the status of a leader. The database may still have one."""
     if host := find_unqueried_leader(view, database):
         node = view.name_at(host)
         text = f"the {database} leader on {node} cannot be queried; check the kubelet there"
-        return with_symptom(text, "leader not queried", node)
-    return tag(with_symptom(f"{database} has no leader", "no leader"), NoLeader(database))
+        return HealthProblem(text, Symptom.on("leader not queried", node))
+    return HealthProblem(f"{database} has no leader", NO_LEADER, database)
 
 
 def find_failed_queries(view: ClusterView, lost_nodes: Collection[str] = ()) -> list[Report]:

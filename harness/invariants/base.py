@@ -7,18 +7,17 @@ to report a violation. It can observe the records that Raft servers write (in or
 
 from __future__ import annotations
 
-import re
+import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from enum import Enum, IntEnum
+from enum import Enum, IntEnum, auto
 from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.runs.quorum import QuorumSample
-from harness.cluster.runs.symptom import Symptom
-from harness.util.tagged_text import find_tag, keep_tags, tag
+from harness.cluster.runs.symptom import HealthProblem, Symptom
 
 if TYPE_CHECKING:
     from harness.invariants.actions import Ending, OperatorAction
@@ -66,6 +65,25 @@ class Damage(IntEnum):
     """A rule was broken, but that alone did no harm."""
 
 
+class ViolationKind(Enum):
+    """The violations that affect whether a failed run is exempt."""
+
+    INCOMPLETE_RUN = auto()
+    """The procedure neither finished nor was refused."""
+    LAST_COPY_DESTROYED = auto()
+    """An action of the procedure destroyed the last copy of some rows."""
+    KICK_BY_AUTOMATION = auto()
+    """Automation kicked a member while another kick was still uncommitted."""
+
+
+@dataclass(frozen=True, slots=True)
+class SetBy:
+    """The executor method that sets a part of the cluster state, and the argument ``target`` that selects that part."""
+
+    method: str
+    target: object
+
+
 @dataclass(frozen=True, slots=True)
 class Violation:
     """A violated property's ID and a description, with the database and the time on the executor's clock if known."""
@@ -76,30 +94,60 @@ class Violation:
     at: float | None = None
     damage: Damage | None = field(default=None, kw_only=True, compare=False, repr=False)
     """The damage that the property declares. By default, the built-in property with this ID determines it."""
+    symptom: Symptom | None = field(default=None, kw_only=True, compare=False, repr=False)
+    kind: ViolationKind | None = field(default=None, kw_only=True, compare=False, repr=False)
+    set_by: SetBy | None = field(default=None, kw_only=True, compare=False, repr=False)
+    """The change that sets the wrong part of the end state."""
+    mismatched_hosts: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
+    """The addresses that are in only one of an observed list and the expected list."""
 
     def __str__(self) -> str:
-        """Format the violation. The message has this object as a tag, so that no caller has to parse it."""
         when = f"{self.at:.0f} s: " if self.at is not None else ""
-        return keep_tags(tag(f"{self.invariant}: {when}{self.text}", self), self.text)
+        return f"{self.invariant}: {when}{self.text}"
 
 
-def find_invariant_id(message: str) -> str | None:
-    """Return the invariant ID of the :class:`Violation` that ``message`` describes, or None.
+@dataclass(frozen=True, slots=True)
+class RunNote:
+    """A statement about a run instead of the cluster, such as why it stopped or why its failure is exempt."""
 
-    Only a message without that tag is parsed, such as one that a caller wrote or read from a file.
-    """
-    if (violation := find_tag(message, Violation)) is not None:
-        return violation.invariant
-    match = re.search(r"\b([SPLM]\d+): ", message)
-    return match[1] if match else None
+    text: str
+    symptom: Symptom | None = None
+    exempted: Violation | None = None
+    """The violation that ``text`` quotes and attributes to a node that was left broken."""
+
+    def __str__(self) -> str:
+        return self.text
 
 
-def find_violation_time(message: str) -> int | None:
-    """Return the time, in seconds, of the violation in ``message``, or None. See :func:`find_invariant_id`."""
-    if (violation := find_tag(message, Violation)) is not None:
-        return None if violation.at is None else round(violation.at)
-    match = re.search(r"(\d+) s: ", message)
-    return int(match[1]) if match else None
+Reason = Violation | HealthProblem | RunNote
+"""A reason for the verdict of a run. ``str()`` formats it for the user."""
+
+
+def find_violation(reason: Reason) -> Violation | None:
+    """Return the violation that ``reason`` is or quotes, or None."""
+    if isinstance(reason, RunNote):
+        return reason.exempted
+    return reason if isinstance(reason, Violation) else None
+
+
+def find_invariant_id(reason: Reason) -> str | None:
+    """Return the ID of the property whose violation ``reason`` reports, or None."""
+    violation = find_violation(reason)
+    return violation.invariant if violation is not None else None
+
+
+def find_violation_time(reason: Reason) -> float:
+    """Return the time of the violation that ``reason`` reports, or infinity if it has none, as in the end state."""
+    violation = find_violation(reason)
+    return violation.at if violation is not None and violation.at is not None else math.inf
+
+
+def find_violation_kind(reason: Reason) -> ViolationKind | None:
+    return reason.kind if isinstance(reason, Violation) else None
+
+
+def find_setter(reason: Reason) -> SetBy | None:
+    return reason.set_by if isinstance(reason, Violation) else None
 
 
 class Grade(Enum):
@@ -143,7 +191,15 @@ class Invariant:
     def begin(self) -> None:
         """Initialise the state that this property keeps during a run."""
 
-    def report_violation(self, text: str, database: Database | None = None, once: str = "") -> None:
+    def report_violation(
+        self,
+        text: str,
+        database: Database | None = None,
+        once: str = "",
+        *,
+        symptom: Symptom | None = None,
+        kind: ViolationKind | None = None,
+    ) -> None:
         """Report a violation with the description ``text``, unless it was already reported in this run.
 
         Duplicates are recognized by the key ``once``, or by ``text`` if ``once`` is empty.
@@ -151,19 +207,20 @@ class Invariant:
         key = once or text
         if key not in self._reported_keys:
             self._reported_keys.add(key)
-            self._on_violation(Violation(self.id, text, database, self.context.at, damage=self.damage))
+            at = self.context.at
+            self._on_violation(Violation(self.id, text, database, at, damage=self.damage, symptom=symptom, kind=kind))
 
     def allow_repeat(self, key: str) -> None:
         """Forget that the violation with the key ``key`` was reported, so that a later one is not a duplicate."""
         self._reported_keys.discard(key)
 
-    def report_server_violation(self, server: ServerHistory, text: str) -> None:
+    def report_server_violation(self, server: ServerHistory, text: str, symptom: Symptom | None = None) -> None:
         """Report a violation by ``server``, prefixing ``text`` with the server's name.
 
         Only the server's first violation with each symptom is reported, because it can recur with every log entry.
         """
-        key = f"{server.database} {server.sid} {find_tag(text, Symptom)}"
-        self.report_violation(keep_tags(f"{server.display_name} {text}", text), server.database, once=key)
+        key = f"{server.database} {server.sid} {symptom}"
+        self.report_violation(f"{server.display_name} {text}", server.database, once=key, symptom=symptom)
 
     # -- Raft events ----------------------------------------------------------------------------------------------
 
@@ -263,6 +320,6 @@ class Invariant:
     def on_ending(self, ending: Ending) -> None:
         """Handle the end of one execution of the plan."""
 
-    def at_end(self, end: EndState) -> Iterable[str]:
-        """Return a description of each violation in the end state."""
+    def at_end(self, end: EndState) -> Iterable[Violation | str]:
+        """Return the violations in the end state. A description alone is enough if a violation has no symptom."""
         return ()

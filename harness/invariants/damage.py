@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from harness.invariants import CATALOGUE
 from harness.invariants.base import Damage as Damage  # noqa: PLC0414
-from harness.invariants.base import Violation, find_invariant_id
-from harness.util.tagged_text import find_tag
+from harness.invariants.base import Reason, find_violation
 
 _DAMAGE_BY_ID = {invariant.id: invariant.damage for invariant in CATALOGUE}
 
 
-def rate_damage(reason: str) -> Damage:
-    """Return the damage that the property declares whose violation the message ``reason`` reports."""
-    violation = find_tag(reason, Violation)
-    if violation is not None and violation.damage is not None:
+def rate_damage(reason: Reason) -> Damage:
+    """Return the damage that the property declares whose violation ``reason`` reports."""
+    violation = find_violation(reason)
+    if violation is None:
+        return Damage.RISK
+    if violation.damage is not None:
         return violation.damage
-    # A message that was read from a file has only the ID.
-    return _DAMAGE_BY_ID.get(find_invariant_id(reason) or "", Damage.RISK)
+    return _DAMAGE_BY_ID.get(violation.invariant, Damage.RISK)

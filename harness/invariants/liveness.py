@@ -10,12 +10,10 @@ from harness.cluster.client_history import History
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.client_ports.problems import find_port_problems, list_serving_members
 from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
-from harness.cluster.problem_tags import ProblemKind
-from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
+from harness.cluster.runs.symptom import NO_LEADER, QUOTED_ERROR, Symptom
 from harness.invariants.actions import Ending
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.base import EndState, Grade, Invariant, Violation, ViolationKind
 from harness.invariants.workloads import WorkloadsServe
-from harness.util.tagged_text import tag
 
 MAX_STALL_SECONDS = 18.0
 """The default limit on a write stall without a fault. It allows for one election and the client's retries."""
@@ -42,25 +40,27 @@ class Converged(Invariant):
     source = "TigerBeetle VOPR (liveness on a core)"
     grade = Grade.ORDER
 
-    def at_end(self, end: EndState) -> Iterable[str]:
-        problems = [text for database in DATABASES for text in _convergence_problems(end.view, database)]
+    def at_end(self, end: EndState) -> Iterable[Violation]:
+        problems = [found for database in DATABASES for found in _convergence_problems(end.view, database)]
         problems += describe_blocked_ports(end.view, end.port_probes)
         if (history := end.later_history or end.history) is not None:
             problems += describe_missing_writes(history.without_backoff(), self.context.disturbed)
         return problems
 
 
-def describe_blocked_ports(view: ClusterView, probes: Sequence[PortProbe]) -> list[str]:
+def describe_blocked_ports(view: ClusterView, probes: Sequence[PortProbe]) -> list[Violation]:
     """Describe each member to which clients cannot connect. Members without a status in ``view`` are exempt."""
     serving = {node.address for node in list_serving_members(view)}
     relevant = [probe for probe in probes if {probe.source, probe.target} <= serving]
     return [
-        with_symptom(f"{problem.seen} -> {problem.todo}", "client port blocked", problem.host)
+        Violation(
+            Converged.id, f"{problem.seen} -> {problem.todo}", symptom=Symptom.on("client port blocked", problem.host)
+        )
         for problem in find_port_problems(view, relevant)
     ]
 
 
-def describe_missing_writes(history: History, faults_ended: float) -> list[str]:
+def describe_missing_writes(history: History, faults_ended: float) -> list[Violation]:
     """Describe each database whose last write stall did not end, not counting the time until ``faults_ended``."""
     problems = []
     for database in DATABASES if history.is_measured else ():
@@ -69,26 +69,28 @@ def describe_missing_writes(history: History, faults_ended: float) -> list[str]:
         if seconds >= WRITE_RECOVERY_SECONDS:
             event = "the last fault" if faults_ended > last_write else "its last write was due"
             text = f"{database} acknowledged no writes {NO_WRITES_PERIOD.format(seconds=seconds)} {event}"
-            problems.append(with_symptom(text, "no writes"))
+            problems.append(Violation(Converged.id, text, symptom=Symptom("no writes")))
     return problems
 
 
-def _convergence_problems(view: ClusterView, database: Database) -> list[str]:
+def _convergence_problems(view: ClusterView, database: Database) -> list[Violation]:
     leaders = view.leaders(database)
     if not leaders:
-        return [with_symptom(f"{database} has no leader", "no leader")]
+        return [Violation(Converged.id, f"{database} has no leader", symptom=NO_LEADER)]
     if len(leaders) > 1:
         leader_list = ", ".join(f"{node} in term {status.term}" for node, status in leaders)
-        return [with_symptom(f"{database} has several leaders: {leader_list}", "several leaders")]
+        text = f"{database} has several leaders: {leader_list}"
+        return [Violation(Converged.id, text, symptom=Symptom("several leaders"))]
     leader = leaders[0][1]
     problems = []
     for node, status in view.statuses(database):
         if status.is_member and not status.is_leader and status.leader != leader.nickname:
             text = f"{database} server on {node} follows {status.leader}, not {leader.nickname}"
-            problems.append(with_symptom(text, "other leader", node))
+            problems.append(Violation(Converged.id, text, symptom=Symptom.on("other leader", node)))
         elif status.is_member and leader.log_end - status.log_end > health.MAX_LAG:
             lag = LOG_LAG.format(count=leader.log_end - status.log_end)
-            problems.append(with_symptom(f"{database} server on {node} {lag}", "lagging", node))
+            text = f"{database} server on {node} {lag}"
+            problems.append(Violation(Converged.id, text, symptom=Symptom.on("lagging", node)))
     return problems
 
 
@@ -113,15 +115,18 @@ class Terminates(Invariant):
     def on_ending(self, ending: Ending) -> None:
         self._last = ending
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         last = self._last
         if last is None or last.how == "done":
             return []
         if last.how != "refused":
             text = f"the procedure did not finish ({last.how}): {last.reason}"
-            return [tag(text, ProblemKind.INCOMPLETE_RUN, QUOTED_ERROR)]
+            return [Violation(self.id, text, symptom=QUOTED_ERROR, kind=ViolationKind.INCOMPLETE_RUN)]
         leaderless = [database for database in DATABASES if end.view.leader(database) is None]
-        return [f"the procedure was refused and left {database} with no leader" for database in leaderless]
+        return [
+            Violation(self.id, f"the procedure was refused and left {database} with no leader")
+            for database in leaderless
+        ]
 
 
 MAX_MEMBERSHIP_CHANGE_SECONDS = 600.0
@@ -151,11 +156,15 @@ class MembershipChangesFinish(Invariant):
                     since = self._since[key] = before.get(key, view.at)
                     if view.at - max(since, self.context.faults_end_at) > MAX_MEMBERSHIP_CHANGE_SECONDS:
                         text = f"{database} server on {node} has been {change} for over ten minutes"
-                        self.report_violation(with_symptom(text, f"slow {kind}", node, host), database)
+                        self.report_violation(text, database, symptom=Symptom.on(f"slow {kind}", node, host))
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         return [
-            with_symptom(f"{database} server on {node} is still {change}", f"still {kind}", node, host)
+            Violation(
+                self.id,
+                f"{database} server on {node} is still {change}",
+                symptom=Symptom.on(f"still {kind}", node, host),
+            )
             for database in DATABASES
             for node, status in end.view.statuses(database)
             for change, kind, host in _pending_changes(status)

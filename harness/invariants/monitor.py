@@ -106,7 +106,7 @@ class Monitor:
             return violation
         prop.allow_repeat(violation.text)
         text = f"{act.actor} tried to {act}, which was rejected but targeted a member of {violation.database}"
-        attempt = replace(violation, text=text)
+        attempt = replace(violation, text=text, symptom=None, kind=None)
         index = self.violations.index(violation)
         self.violations[index : index + 1] = [attempt] if all(known.text != text for known in self.violations) else []
         return attempt
@@ -124,7 +124,11 @@ class Monitor:
         """
         selected_grades = tuple(grades)
         selected = [prop for prop in self.properties if (prop.end_grade or prop.grade) in selected_grades]
-        violations = [Violation(prop.id, text, damage=prop.damage) for prop in selected for text in prop.at_end(end)]
+        violations = []
+        for prop in selected:
+            for found in prop.at_end(end):
+                violation = found if isinstance(found, Violation) else Violation(prop.id, found)
+                violations.append(replace(violation, damage=prop.damage))
         if Grade.SAFETY in selected_grades:
             violations += [
                 Violation(property_id_for_error(text), f"{db}: {text}", db) for db, text in end.tool.items() if text

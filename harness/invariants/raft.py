@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.failure_templates import LOST_ROWS, READ_REGRESSION
 from harness.cluster.health import majority
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import Damage, EndState, Grade, Invariant
+from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.ghost_state import ServerHistory
 
 
@@ -504,7 +504,7 @@ class OneClusterId(Invariant):
             return
         if last.raft.cid and server.raft.cid and last.raft is not server.raft:
             text = f"changed its cluster ID from {last.raft.cid} to {server.raft.cid}"
-            self.report_server_violation(server, with_symptom(text, "changed cluster ID"))
+            self.report_server_violation(server, text, Symptom("changed cluster ID"))
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
         others = [o for o in self.context.chronicle.replicas.values() if o.raft.cid not in self.context.strangers]
@@ -562,7 +562,7 @@ class OneBootstrap(Invariant):
         running = [node for node, _ in act.view.statuses(act.database)]
         if running:
             text = f"{act.database} was bootstrapped again while it ran on {running[0]}"
-            self.report_violation(with_symptom(text, "bootstrap by operator"), act.database)
+            self.report_violation(text, act.database, symptom=Symptom("bootstrap by operator"))
 
     def on_found(self, server: ServerHistory, first: bool) -> None:
         existed_before_run = server.raft.cid in self.context.strangers | self.context.discarded
@@ -612,9 +612,9 @@ class NoLostWrite(Invariant):
             databases = DATABASES if act.database is Database.NB else (Database.SB,)
             self.context.restored.update(dict.fromkeys(databases, act.at + RESTORE_SECONDS))
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         if end.history is None:
-            return [with_symptom("there is no client history to check", "no history")]
+            return [Violation(self.id, "there is no client history to check", symptom=Symptom("no history"))]
         problems = []
         for database in DATABASES:
             acknowledged = end.history.acknowledged(database, since=self.context.restored.get(database, 0.0))
@@ -625,7 +625,7 @@ class NoLostWrite(Invariant):
                 lost = [row for row in acknowledged if row not in rows and row not in abandoned]
                 if lost:
                     text = f"{database} on {node} {LOST_ROWS.format(count=len(lost), row=lost[0])}"
-                    problems.append(with_symptom(text, "lost rows", node))
+                    problems.append(Violation(self.id, text, symptom=Symptom.on("lost rows", node)))
         return problems
 
 
@@ -698,7 +698,7 @@ class IndependentDatabases(Invariant):
             hosts = ",".join(members[behind]) or "none"
             other = next(database for database in DATABASES if done[database])
             text = f"success was reported, but only {other} changed ({behind} members: {hosts})"
-            self.report_violation(with_symptom(text, "one database changed", *members[behind]), behind)
+            self.report_violation(text, behind, symptom=Symptom.on("one database changed", *members[behind]))
 
 
 RAFT: tuple[type[Invariant], ...] = (

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload
 from harness.cluster.client_lists import find_unserved_list
-from harness.cluster.runs.symptom import with_symptom
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.cluster.runs.symptom import Symptom
+from harness.invariants.base import EndState, Grade, Invariant, Violation
 
 
 class WorkloadsServe(Invariant):
@@ -21,7 +21,7 @@ class WorkloadsServe(Invariant):
     source = "ovnswap's own requirement"
     grade = Grade.ORDER
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         if end.before is None:
             return
         unready = list_unready_workloads(end.before, end.view)
@@ -37,7 +37,8 @@ class WorkloadsServe(Invariant):
                 problem = "cannot reach the members that it needs, because its OVN_DB_IPS lacks them"
             else:
                 continue
-            yield with_symptom(f"{original.ref} {problem}", f"{original.ref} {problem}")
+            text = f"{original.ref} {problem}"
+            yield Violation(self.id, text, symptom=Symptom(text))
 
 
 def list_unready_workloads(before: ClusterView, view: ClusterView) -> list[Workload]:

@@ -6,11 +6,10 @@ from typing import NamedTuple
 
 from harness.cluster import Database
 from harness.cluster.runs.explanation import format_clock
-from harness.cluster.runs.symptom import WRITE_STALL, with_symptom
+from harness.cluster.runs.symptom import WRITE_STALL, Symptom
 from harness.invariants.base import Violation
 from harness.invariants.liveness import Terminates
 from harness.invariants.procedure import WorstMargin
-from harness.util.tagged_text import tag
 
 
 class WriteOutage(NamedTuple):
@@ -35,7 +34,7 @@ class WriteOutage(NamedTuple):
         if self.lost_quorum_at is not None:
             text = f"{self.database} lost quorum at {format_clock(self.lost_quorum_at)}"
             text += f", and acknowledged no writes for {self.seconds:.0f} s"
-            return Violation(WorstMargin.id, with_symptom(text, "quorum lost"), self.database)
+            return Violation(WorstMargin.id, text, self.database, symptom=Symptom("quorum lost"))
         text = f"{self.database} acknowledged no writes for {self.seconds:.0f} s without a fault"
         text += f" (limit: {self.limit:g} s)"
-        return Violation(Terminates.id, tag(text, WRITE_STALL), self.database)
+        return Violation(Terminates.id, text, self.database, symptom=WRITE_STALL)

@@ -437,7 +437,9 @@ def require_health(locked: LockedCluster) -> None:
             lambda: not health.all_problems(locked.executor.view()), SETTLE_TIMEOUT, "a healthy cluster"
         )
     if problems := health.all_problems(locked.executor.view()):
-        raise StepFailed(problems[0], why="the run has finished, but the cluster is not healthy", todo="ovnswap status")
+        raise StepFailed(
+            problems[0].text, why="the run has finished, but the cluster is not healthy", todo="ovnswap status"
+        )
     probes = probe_until_open(locked.executor)
     for problem in find_port_problems(locked.executor.view(), probes):
         raise StepFailed(problem.seen, why=problem.why, todo=f"{problem.todo}, then run ovnswap verify")

@@ -109,7 +109,12 @@ def run(
         if error is None or (is_lab and history is not None and not isinstance(error, Interrupted)):
             limit = _select_stall_limit(lab.executor, plan, control) if error is None else NO_STALL_LIMIT
             end = check_end_state(session, plan, history, limit, finished=error is None)
-            journal.record("judged", lost=end.lost, violations=end.all_violations, problems=end.problems)
+            journal.record(
+                "judged",
+                lost=tuple(lost.text for lost in end.lost),
+                violations=tuple(map(str, end.all_violations)),
+                problems=tuple(map(str, end.problems)),
+            )
     return RunOutcome(
         plan=plan,
         cluster_description=lab.description,

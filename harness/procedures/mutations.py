@@ -14,6 +14,7 @@ from typing import Any, cast
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import BadInput
 from harness.executor import Executor, Reply
 from harness.procedures import steps
@@ -45,7 +46,7 @@ class _SkippingWrapper:
     def blocked(self, view: ClusterView) -> Any:
         return self._step.blocked(view) if self._checks_precondition else None
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         return self._step.pending(view) if self._waits else None
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
@@ -66,7 +67,7 @@ class _LeaderOnlyWrapper(_SkippingWrapper):
         problem = self._step.blocked(view)
         return None if problem is not None and not problem.fatal and self._do_leaders_agree(view) else problem
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         waiting = self._step.pending(view)
         return None if waiting is not None and self._do_leaders_agree(view) else waiting
 

@@ -43,7 +43,6 @@ from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_ste
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.rehearsal.worst_stalls import Stall
 from harness.util.signals import Halted, StopFlag, allow_interruption
-from harness.util.tagged_text import keep_tags
 
 MAX_TRACED_FAILURES = 5
 """The maximum number of distinct failures that are reduced to a minimal case and reported with a full event log."""
@@ -142,6 +141,7 @@ class Rehearsal:
         idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
         is_cut_short: Whether less was tested than the user selected, for example because the time budget ran out.
+        is_interrupted: Whether the user stopped the rehearsal.
     """
 
     case: Case
@@ -167,6 +167,7 @@ class Rehearsal:
     idle_stall: Stall | None = None
     step_titles: Mapping[int, str] = field(default_factory=dict)
     is_cut_short: bool = False
+    is_interrupted: bool = False
 
     @property
     def untested_steps(self) -> list[int]:
@@ -512,7 +513,9 @@ def run_rehearsal(
     tally, sample, start = RehearsalTally(), determinism.RerunSample(), time.monotonic()
     stop.set_deadline(request.deadline(RUNS_END_FRACTION))
     classifier = _Classifier(request.backend, stop)
-    stopped = _run_cases(request, cases.limit(request.runs), tally, sample, classifier, stop, listener)
+    stopped, reports_interrupt = _run_cases(
+        request, cases.limit(request.runs), tally, sample, classifier, stop, listener
+    )
     stopped = stopped or request.omission
     is_cut_short = bool(stopped)
     if not stopped and request.runs and request.runs < cases.total:
@@ -536,7 +539,7 @@ def run_rehearsal(
         total=cases.total,
         places=cases.injection_point_count,
         seconds=time.monotonic() - start,
-        stopped=INTERRUPTED if stop.signal_received and not receipt.is_interrupted(stopped) else stopped,
+        stopped=INTERRUPTED if stop.signal_received and not reports_interrupt else stopped,
         cells=cases.fault_step_combinations,
         troubles=cases.fault_names,
         backend=request.backend,
@@ -551,6 +554,7 @@ def run_rehearsal(
         command_step_count=cases.command_step_count,
         idle_stall=idle_stall,
         is_cut_short=is_cut_short,
+        is_interrupted=stop.signal_received,
     )
 
 
@@ -639,8 +643,10 @@ def _run_cases(
     classifier: _Classifier,
     stop: StopFlag,
     listener: ProgressListener,
-) -> str:
-    """Run the cases and add their results to ``tally``. Return why the rehearsal is incomplete, or "".
+) -> tuple[str, bool]:
+    """Run the cases and add their results to ``tally``.
+
+    Return why the rehearsal is incomplete, or "", and whether that reason reports an interruption by the user.
 
     ``sample`` collects the runs to repeat for the determinism check. ``listener`` receives the progress, and a message
     once every selected fault type has been tried at every step.
@@ -679,18 +685,19 @@ def _run_cases(
             uncompared += evaluated is None
             count(summary, evaluated or classifier.confirm(summary))
     reasons = []
+    is_interrupted = stop.signal_received and tally.runs < cases.total
     if tally.runs < cases.total:
         remaining = f"{cases.total - tally.runs} of {cases.total} runs"
-        if stop.signal_received or killed or is_budget_spent:
+        if is_interrupted or killed or is_budget_spent:
             reasons.append(
-                INTERRUPTED if stop.signal_received else killed or f"the time budget of {request.budget:g} s ran out"
+                INTERRUPTED if is_interrupted else killed or f"the time budget of {request.budget:g} s ran out"
             )
             reasons += [f"some runs were also lost ({lost[0]})"] if lost else []
         else:
             reasons.append(f"{remaining} were lost ({lost[0] if lost else 'their worker processes exited'})")
     if uncompared:
         reasons.append(f"failures that count against the procedure because no control run was possible: {uncompared}")
-    return keep_tags("; ".join(reasons), reasons[0]) if reasons else ""
+    return "; ".join(reasons), is_interrupted
 
 
 class _Classifier:

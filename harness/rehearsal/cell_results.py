@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
+from harness.invariants.base import (
+    Reason,
+)
 from harness.invariants.damage import rate_damage
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -20,18 +23,18 @@ class RunResult:
     case: Case
     verdict: Verdict
     stall: float
-    reason: str
+    reason: Reason | None
 
     @classmethod
     def from_summary(cls, summary: RunSummary) -> RunResult:
         # The first reason of an exempt run is the exemption, and the second is the damage.
-        reasons = summary.reasons[1:] if summary.verdict is Verdict.LAID else summary.reasons
-        return cls(summary.case, summary.verdict, max(summary.stalls), reasons[0] if reasons else "")
+        reasons = summary.problems[1:] if summary.verdict is Verdict.LAID else summary.problems
+        return cls(summary.case, summary.verdict, max(summary.stalls), reasons[0] if reasons else None)
 
     @property
     def rank(self) -> tuple[int, int, float, str, str]:
         """The sort key that puts the worst run first: by verdict, then by damage, then by stall."""
-        damage = rate_damage(self.reason) if self.verdict is Verdict.UNSAFE else 0
+        damage = rate_damage(self.reason) if self.verdict is Verdict.UNSAFE and self.reason else 0
         # Parallel runs finish in any order, so the case decides a tie.
         faults = " ".join(map(str, self.case.hits))
         return WORST_FIRST.index(self.verdict), damage, -self.stall, faults, str(self.case.source)

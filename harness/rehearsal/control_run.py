@@ -35,7 +35,6 @@ A procedure that stops too many members therefore cannot blame the fault for the
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -43,12 +42,17 @@ from itertools import product
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import FAULT_PROPERTIES
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
+from harness.cluster.runs.symptom import QUOTED_ERROR
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.invariants import Violation
+from harness.invariants.base import (
+    Reason,
+    RunNote,
+    ViolationKind,
+    find_violation_kind,
+    find_violation_time,
+)
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout, SetMinReadySeconds
 from harness.rehearsal import _control_cases, single_run
@@ -68,8 +72,7 @@ from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import normalize_reason, violated_invariants
-from harness.util.tagged_text import find_tag, has_tag
+from harness.rehearsal.statistics import classify_problem, normalize_reason, violated_invariants
 
 READ_ONLY_PLAN = _control_cases.READ_ONLY_PLAN
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
@@ -125,14 +128,16 @@ class Controls:
         The explanation becomes the copy's first reason.
         """
         reason = self.attribution_reason(summary)
-        return replace(summary, verdict=Verdict.LAID, reasons=(reason, *summary.reasons)) if reason else summary
+        if not reason:
+            return summary
+        return replace(summary, verdict=Verdict.LAID, problems=(RunNote(reason), *summary.problems))
 
     def attribution_reason(self, summary: RunSummary) -> str:
         """Return why the run's failure is attributed to the fault, or "" if it is not."""
         case = summary.case
         if not summary.has_failed or len(case.hits) != 1 or len(summary.moments) != 1:
             return ""
-        if any(has_tag(reason, ProblemKind.LAST_COPY_DESTROYED) for reason in summary.reasons):
+        if ViolationKind.LAST_COPY_DESTROYED in map(find_violation_kind, summary.problems):
             return ""  # Destroying the last copy of a database always counts against the procedure.
         if catalogue.get_fault(case.hits[0].trouble).hands is not None:
             return self._explain_operator_fault(summary)
@@ -322,8 +327,8 @@ def _list_interference_controls(summary: RunSummary) -> Iterator[tuple[Case, str
     if not _has_later_safeguard(summary):
         for late in _list_late_fault_cases(summary):
             yield late, "in the idle cluster after the change"
-    if case.wanted.verb == PlanVerb.REPLACE and any(
-        has_tag(reason, ProblemKind.KICK_BY_AUTOMATION) for reason in summary.reasons
+    if case.wanted.verb == PlanVerb.REPLACE and ViolationKind.KICK_BY_AUTOMATION in map(
+        find_violation_kind, summary.problems
     ):
         with suppress(BadInput):  # There is no control run if the new node cannot join before the kick.
             yield create_case_with_plain_kick(case), "during a plain kick without the procedure"
@@ -423,8 +428,8 @@ def is_same_failure(summary: RunSummary, control: RunSummary) -> bool:
     if not set(violated_invariants(summary)) <= violated:
         return False
     # The reasons start with the worst damage, which can be a chance consequence of the earliest violation.
-    first = min(summary.reasons, key=_find_time) if summary.verdict is Verdict.UNSAFE else summary.reasons[0]
-    return any(_is_same_problem(first, reason) for reason in control.reasons)
+    first = min(summary.problems, key=find_violation_time) if summary.verdict is Verdict.UNSAFE else summary.problems[0]
+    return any(_is_same_problem(first, reason) for reason in control.problems)
 
 
 def _loses_quorum_like(summary: RunSummary, control: RunSummary) -> bool:
@@ -466,34 +471,21 @@ def _has_every_problem(control: RunSummary, summary: RunSummary) -> bool:
         return False
     return all(
         any(
-            _is_same_problem(reason, other) and find_tag(reason, ProblemKind) is find_tag(other, ProblemKind)
-            for other in control.reasons
+            _is_same_problem(reason, other) and find_violation_kind(reason) is find_violation_kind(other)
+            for other in control.problems
         )
-        for reason in summary.reasons
+        for reason in summary.problems
     )
 
 
-def _find_time(reason: str) -> float:
-    violation = find_tag(reason, Violation)
-    return violation.at if violation is not None and violation.at is not None else math.inf
-
-
-def _is_same_problem(first: str, second: str) -> bool:
+def _is_same_problem(first: Reason, second: Reason) -> bool:
     """Return whether two reasons have the same property and the same symptom.
 
     An error of the procedure matches nothing, because a fault on an idle cluster cannot explain it.
     """
-    if has_tag(first, QUOTED_ERROR):
+    if first.symptom == QUOTED_ERROR:
         return False
-    kinds = _problem_kind(first), _problem_kind(second)
-    if None in kinds:  # Only a reason that a caller wrote or read from a file has no tags.
-        return normalize_reason(first) == normalize_reason(second)
+    kinds = classify_problem(first), classify_problem(second)
+    if None in kinds:  # A note, such as the error of a refused command, has only its text.
+        return normalize_reason(str(first)) == normalize_reason(str(second))
     return kinds[0] == kinds[1]
-
-
-def _problem_kind(reason: str) -> tuple[str, str] | None:
-    """Return the property ID and the symptom's name, either of which can be empty. Return None if both are unknown."""
-    violation, symptom = find_tag(reason, Violation), find_tag(reason, Symptom)
-    if violation is None and symptom is None:
-        return None
-    return violation.invariant if violation else "", symptom.name if symptom else ""

@@ -22,7 +22,7 @@ class ExemptDamage(Enum):
 
 def classify_damage(summary: RunSummary) -> ExemptDamage:
     """Return the worst damage of the exempt run ``summary``."""
-    reasons = summary.reasons[1:]  # The first reason is the exemption.
+    reasons = summary.problems[1:]  # The first reason is the exemption.
     if _SINGLE_CLUSTER_PROPERTY in map(find_invariant_id, reasons):
         return ExemptDamage.SPLIT_BRAIN
     ratings = set(map(rate_damage, reasons))

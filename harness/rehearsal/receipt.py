@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
 from typing import Any, TypeGuard
 
 from harness import __version__
@@ -18,7 +17,6 @@ from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.util.tagged_text import has_tag, tag
 
 RECEIPT_KIND = "RehearsalReceipt"
 FORMAT_VERSION = 3
@@ -151,17 +149,8 @@ def build_receipt(
     }
 
 
-class _StopCause(Enum):
-    INTERRUPT = auto()
-
-
-INTERRUPTED = tag("interrupted: the results cover only the completed runs", _StopCause.INTERRUPT)
+INTERRUPTED = "interrupted: the results cover only the completed runs"
 """The reason for an early stop that the user requested."""
-
-
-def is_interrupted(stop_reason: str) -> bool:
-    """Return whether ``stop_reason`` is :data:`INTERRUPTED` or was derived from it."""
-    return has_tag(stop_reason, _StopCause.INTERRUPT)
 
 
 def decide_verdict(

@@ -23,10 +23,15 @@ from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused
 from harness.executor import LabExecutor, WaitTimeout
 from harness.invariants import Violation
-from harness.invariants.liveness import Converged, describe_blocked_ports, describe_missing_writes
+from harness.invariants.base import (
+    Reason,
+    find_violation,
+)
+from harness.invariants.liveness import describe_blocked_ports, describe_missing_writes
 from harness.procedures import mutations
 from harness.procedures.custom.pending_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
@@ -57,7 +62,7 @@ from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
-from harness.util.tagged_text import find_tag, tag
+from harness.util.tagged_text import tag
 
 __all__ = [
     "CONVERGENCE_TIMEOUT",
@@ -107,7 +112,7 @@ class RunSummary:
     """The result of one rehearsal run. Times are simulated seconds, except for ``cpu``, which is CPU time.
 
     Attributes:
-        reasons: Why the run failed or was refused.
+        problems: Why the run failed or was refused.
         ends: The outcome of each attempt to run the command, such as ``done`` or ``stopped``.
         stalls: The longest periods in which nb and sb acknowledged no writes.
         at_zero: The time during which the weaker database could not tolerate a failure.
@@ -124,7 +129,7 @@ class RunSummary:
 
     case: Case
     verdict: Verdict
-    reasons: tuple[str, ...]
+    problems: tuple[Reason, ...]
     ends: tuple[str, ...]
     stalls: tuple[float, float]
     at_zero: float
@@ -153,8 +158,8 @@ class RunSummary:
     """The procedure's own steps that a handover to the guarded procedure skipped, or None if there was no handover."""
     switch_restarts: SwitchRestarts | None = None
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
-    leftovers: tuple[str, ...] = ()
-    """The problems in the final state of an unsafe plan run, whose ``reasons`` are only the safety violations."""
+    leftovers: tuple[Violation, ...] = ()
+    """The problems in the final state of an unsafe plan run, whose ``problems`` are only the safety violations."""
     repaired_at: float | None = None
     """The time at which the lab undid a permanent fault, for example by powering on a lost node."""
     stalls_until_repair: bool = False
@@ -175,10 +180,14 @@ class RunSummary:
         return max(self.stalls) - self.northd_backoff
 
     @property
+    def reasons(self) -> tuple[str, ...]:
+        """The :attr:`problems`, formatted for reports."""
+        return tuple(map(str, self.problems))
+
+    @property
     def violations(self) -> tuple[Violation, ...]:
-        """The property violations among :attr:`reasons`, as data."""
-        found = (find_tag(reason, Violation) for reason in self.reasons)
-        return tuple(violation for violation in found if violation is not None)
+        """The property violations among :attr:`problems`."""
+        return tuple(filter(None, map(find_violation, self.problems)))
 
     @property
     def has_failed(self) -> bool:
@@ -269,7 +278,7 @@ class RehearsalRun:
         self._repaired_at: float | None = None
         self._rerun_times: list[float] = []
         """The start of each rerun that was not refused."""
-        self._problem_cache: tuple[ClusterView, tuple[str, ...], list[str]] | None = None
+        self._problem_cache: tuple[ClusterView, tuple[str, ...], list[HealthProblem]] | None = None
         """A cache of the last view, the nodes that were left broken at that time, and the problems found."""
 
     def switch_case(self, case: Case) -> None:
@@ -324,7 +333,7 @@ class RehearsalRun:
         if is_done or self._case.new_node in self._injector.affected_nodes:
             await_write(self._lab, client)
             problems += describe_missing_writes(client.history().without_backoff(), self._oracle.context.disturbed)
-        self._oracle.interim_violations += (Violation(Converged.id, problem) for problem in problems)
+        self._oracle.interim_violations += problems
 
     @property
     def _may_retry(self) -> bool:
@@ -537,7 +546,8 @@ class RehearsalRun:
         while self._health_problems():
             waited = self._lab.now() - start
             if waited >= CONVERGENCE_TIMEOUT:
-                self._timeline.log_event(self._lab.now(), f"still unhealthy: {'; '.join(self._health_problems()[:3])}")
+                problems = "; ".join(map(str, self._health_problems()[:3]))
+                self._timeline.log_event(self._lab.now(), f"still unhealthy: {problems}")
                 return False
             pause = min(waited * POLL_BACKOFF, CONVERGENCE_TIMEOUT - waited)
             self._lab.sleep(max(self._lab.timing.poll, pause))  # The lower bound ensures that time advances.
@@ -548,7 +558,7 @@ class RehearsalRun:
         view = partial_heal.without_broken_nodes(self._lab.view(), self._injector.unhealed_nodes)
         return all(view.leader(database) is not None for database in DATABASES)
 
-    def _health_problems(self) -> list[str]:
+    def _health_problems(self) -> list[HealthProblem]:
         key = self._lab.view(), self._injector.unhealed_nodes
         if self._problem_cache is None or self._problem_cache[0] is not key[0] or self._problem_cache[1] != key[1]:
             self._problem_cache = *key, partial_heal.problems(*key)
@@ -556,7 +566,7 @@ class RehearsalRun:
 
     # -- Evaluation --
 
-    def evaluate(self) -> tuple[Verdict, tuple[str, ...]]:
+    def evaluate(self) -> tuple[Verdict, tuple[Reason, ...]]:
         """Return the verdict and its reasons. The verdict is ``VOID`` if no fault was injected or had an effect."""
         effects = self._injector.effects or [False] * len(self._case.hits)
         return self._oracle.verdict(effects, self._history, self._plan)
@@ -577,7 +587,7 @@ class RehearsalRun:
         return RunSummary(
             case=self._case,
             verdict=verdict,
-            reasons=reasons,
+            problems=reasons,
             ends=tuple(self._outcomes),
             stalls=(nb, sb),
             at_zero=self._timeline.seconds_at_zero_tolerance,
@@ -602,11 +612,11 @@ class RehearsalRun:
             stalls_until_rerun=_is_longest_stall_lasting(self._history, self._rerun_times),
         )
 
-    def _explain(self, reasons: tuple[str, ...]) -> Explanation:
+    def _explain(self, reasons: tuple[Reason, ...]) -> Explanation:
         if self._oracle.outage is not None and self._history is not None:
             return self._create_explainer().explain_stall(self._history, self._oracle.outage)
         observer = self._oracle.observer
-        violations = [violation for violation in observer.monitor.violations if str(violation) in reasons]
+        violations = [violation for violation in observer.monitor.violations if violation in reasons]
         return self._create_explainer().explain(violations, reasons)
 
     def _create_explainer(self) -> FailureExplainer:

@@ -10,8 +10,12 @@ from dataclasses import dataclass, field
 from harness.cluster.addresses import find_addresses
 from harness.cluster.failure_templates import TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
-from harness.invariants.base import Violation, find_invariant_id
+from harness.cluster.runs.symptom import QUOTED_ERROR
+from harness.invariants.base import (
+    Reason,
+    find_invariant_id,
+    find_violation,
+)
 from harness.rehearsal.case import Case
 from harness.rehearsal.cell_results import CellResults, RunResult
 from harness.rehearsal.exempt_damage import ExemptDamage, classify_damage
@@ -19,7 +23,6 @@ from harness.rehearsal.exposure import FailureCost
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.rehearsal.worst_stalls import Stall, WorstStalls, select_worse
-from harness.util.tagged_text import find_tag
 
 FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
@@ -151,11 +154,11 @@ class RehearsalTally:
             self.worst_quorum_loss = select_worse(self.worst_quorum_loss, loss)
         if summary.has_failed:
             self.by_invariant.update(violated_invariants(summary))
-            self._add_failure(summary, name, summary.reasons[0], "", self._failures)
+            self._add_failure(summary, name, summary.problems[0], "", self._failures)
         elif summary.verdict is Verdict.LAID:
-            explanation, first = summary.reasons[:2]
+            explanation, first = summary.problems[:2]
             self.exempt_damage.setdefault(classify_damage(summary), set()).add(name)
-            self._add_failure(summary, name, first, explanation, self._attributed_failures)
+            self._add_failure(summary, name, first, str(explanation), self._attributed_failures)
 
     def _update_worst(self, summary: RunSummary) -> None:
         metrics = {"stall": max(summary.stalls), "tolerance 0": summary.at_zero, "no quorum": summary.without}
@@ -165,10 +168,12 @@ class RehearsalTally:
 
     @staticmethod
     def _add_failure(
-        summary: RunSummary, name: str, reason: str, explanation: str, groups: dict[tuple[str, str], FailureGroup]
+        summary: RunSummary, name: str, reason: Reason, explanation: str, groups: dict[tuple[str, str], FailureGroup]
     ) -> None:
         nodes = summary.case.spec.node_names()
-        new = FailureGroup(summary.verdict, normalize_reason(reason, nodes), summary, attribution_reason=explanation)
+        new = FailureGroup(
+            summary.verdict, normalize_reason(str(reason), nodes), summary, attribution_reason=explanation
+        )
         group = groups.setdefault((explanation or summary.verdict.value, identify_problem(reason, nodes)), new)
         group.count += 1
         group.fault_counts[name] += 1
@@ -189,14 +194,15 @@ def _sort_key(group: FailureGroup) -> tuple[int, str, str, str]:
 
 def violated_invariants(summary: RunSummary) -> list[str]:
     """Return the unique IDs of the invariants that a failed run violated, or its verdict if there are none."""
-    ids = filter(None, map(find_invariant_id, summary.reasons))
+    ids = filter(None, map(find_invariant_id, summary.problems))
     return list(dict.fromkeys(ids)) or [summary.verdict.value]
 
 
 def failure_key(summary: RunSummary) -> tuple[Verdict, str]:
     """Return the identity of a run's failure. Runs with the same key fail in the same way."""
-    reason = summary.reasons[0] if summary.reasons else ""
-    return summary.verdict, identify_problem(reason, summary.case.spec.node_names())
+    if not summary.problems:
+        return summary.verdict, ""
+    return summary.verdict, identify_problem(summary.problems[0], summary.case.spec.node_names())
 
 
 def describe_failure(summary: RunSummary) -> str:
@@ -204,12 +210,20 @@ def describe_failure(summary: RunSummary) -> str:
     return normalize_reason(summary.reasons[0], summary.case.spec.node_names())
 
 
-def identify_problem(reason: str, nodes: Collection[str]) -> str:
+def classify_problem(reason: Reason) -> tuple[str, str] | None:
+    """Return the property ID and the symptom's name, either of which can be empty. Return None if both are unknown."""
+    violation, symptom = find_violation(reason), reason.symptom
+    if violation is None and symptom is None:
+        return None
+    return violation.invariant if violation else "", symptom.name if symptom else ""
+
+
+def identify_problem(reason: Reason, nodes: Collection[str]) -> str:
     """Return the property and the symptom of ``reason``. If it has no symptom, return its normalized text."""
-    symptom = find_tag(reason, Symptom)
+    symptom = reason.symptom
     if symptom is None or symptom == QUOTED_ERROR:
-        return normalize_reason(reason, nodes)
-    violation = find_tag(reason, Violation)
+        return normalize_reason(str(reason), nodes)
+    violation = find_violation(reason)
     return f"{violation.invariant}: {symptom.name}" if violation is not None else symptom.name
 
 

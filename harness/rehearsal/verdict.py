@@ -12,10 +12,15 @@ from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.runs.symptom import QUOTED_ERROR, with_symptom
+from harness.cluster.runs.symptom import QUOTED_ERROR, HealthProblem, Symptom
 from harness.errors import BadInput, NothingToDo
 from harness.executor import Capability, LabExecutor, WaitTimeout
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
+from harness.invariants.base import (
+    Reason,
+    RunNote,
+    find_violation,
+)
 from harness.invariants.damage import rate_damage
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
@@ -27,12 +32,11 @@ from harness.rehearsal.old_files import faulty_nodes
 from harness.runner.evaluation import NO_STALL_LIMIT, Evaluation, StallLimit, evaluate_run
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import Observer, check_files, end_state, last_copies
-from harness.util.tagged_text import find_tag, tag
 
 CONVERGENCE_TIMEOUT = 600.0
 """The simulated seconds within which the cluster must become healthy after all faults have ended."""
 
-INEFFECTIVE_RUN_REASONS = ("the fault had no effect",)
+INEFFECTIVE_RUN_REASONS = (RunNote("the fault had no effect"),)
 """The reasons reported for a void run, which is one that tested nothing because no fault had an effect."""
 
 
@@ -70,21 +74,21 @@ class RunFindings:
         is_void: Whether faults were injected, but none of them had an effect.
     """
 
-    unsafe: Sequence[str] = ()
-    leftovers: Sequence[str] = ()
-    stop: Sequence[str] | None = None
+    unsafe: Sequence[Reason] = ()
+    leftovers: Sequence[Reason] = ()
+    stop: Sequence[Reason] | None = None
     is_void: bool = False
 
     @classmethod
-    def from_problems(cls, problems: Sequence[str], stop: Sequence[str] | None = None) -> RunFindings:
-        """Sort ``problems``, which are formatted violations and health problems, by their grade."""
+    def from_problems(cls, problems: Sequence[Reason], stop: Sequence[Reason] | None = None) -> RunFindings:
+        """Sort ``problems`` by their grade."""
         unsafe = [problem for problem in problems if is_safety_violation(problem)]
         return cls(unsafe, [problem for problem in problems if not is_safety_violation(problem)], stop)
 
 
-def is_safety_violation(problem: str) -> bool:
-    """Return whether the message ``problem`` is a violation with the grade ``Grade.SAFETY``."""
-    violation = find_tag(problem, Violation)
+def is_safety_violation(problem: Reason) -> bool:
+    """Return whether ``problem`` is a violation with the grade ``Grade.SAFETY``."""
+    violation = find_violation(problem)
     if violation is None:
         return False
     # A property that the user added is not in the catalogue, and has the default grade.
@@ -93,7 +97,7 @@ def is_safety_violation(problem: str) -> bool:
     return ((invariant.end_grade if is_in_end_state else None) or invariant.grade) is Grade.SAFETY
 
 
-def give_verdict(findings: RunFindings) -> tuple[Verdict, tuple[str, ...]]:
+def give_verdict(findings: RunFindings) -> tuple[Verdict, tuple[Reason, ...]]:
     """Return the verdict of a run and its reasons. Every form of procedure gets its verdict from this function.
 
     The worst damage comes first. A procedure's own error precedes the work that it therefore left undone.
@@ -149,7 +153,7 @@ class Oracle:
         self._changed = False
         self.unhealed_nodes: tuple[str, ...] = ()
         self.ends_without_quorum = False
-        self.leftovers: tuple[str, ...] = ()
+        self.leftovers: tuple[Violation, ...] = ()
         self.interim_violations: list[Violation] = []
         """The problems in the state that an attempt left, which a later attempt or the end of a fault may hide."""
 
@@ -165,7 +169,7 @@ class Oracle:
 
     def verdict(
         self, hits: Sequence[bool], history: History | None, plan: Callable[[], Plan]
-    ) -> tuple[Verdict, tuple[str, ...]]:
+    ) -> tuple[Verdict, tuple[Reason, ...]]:
         """Return the verdict and its reasons.
 
         The run is void if no injected fault had an effect. Otherwise, a safety violation takes precedence, regardless
@@ -187,10 +191,10 @@ class Oracle:
         if any(violation.invariant == "M2" for violation in evaluation.invalid):
             return RunFindings(is_void=True)
         if evaluation.unsafe:
-            self.leftovers = _format_violations([found for found in evaluation.incomplete if found.at is None])
-            return RunFindings(unsafe=_format_violations(evaluation.unsafe))
+            self.leftovers = tuple(found for found in evaluation.incomplete if found.at is None)
+            return RunFindings(unsafe=evaluation.unsafe)
         if self.interim_violations:
-            return RunFindings(leftovers=_format_violations(self.interim_violations))
+            return RunFindings(leftovers=self.interim_violations)
         # must_finish collects the situations in which a refusal is not an acceptable outcome. First, if some nodes were
         # left broken, the other nodes must still become healthy, unless a disk lost data.
         must_finish = (
@@ -209,21 +213,21 @@ class Oracle:
             reason = self.reason
             if self._changed:
                 reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
-            return RunFindings(stop=(reason,))
+            return RunFindings(stop=(RunNote(reason),))
         return self._check_final_state(end, evaluation, history, plan)
 
     def _check_final_state(
         self, end: EndState, evaluation: Evaluation, history: History | None, plan: Callable[[], Plan]
     ) -> RunFindings:
         """Return the findings of a safe run that had to finish."""
-        problems = partial_heal.problems(end.view, self.unhealed_nodes) or _format_violations(
-            self._end_state_violations(evaluation, history)
-        )
+        problems: Sequence[Violation | HealthProblem] = partial_heal.problems(end.view, self.unhealed_nodes)
         if not problems:
-            problems = _format_violations([*evaluation.invalid, *self._check_idempotence(plan)])
+            problems = self._end_state_violations(evaluation, history)
+        if not problems:
+            problems = [*evaluation.invalid, *self._check_idempotence(plan)]
         if not problems and evaluation.outages:
             self.outage = evaluation.outages[0]
-            problems = _format_violations([self.outage.violation])
+            problems = [self.outage.violation]
         if explained := partial_heal.explain_problems(end.view, self.unhealed_nodes, self._new_node, problems):
             return RunFindings(stop=explained)
         return RunFindings(leftovers=problems)
@@ -256,13 +260,13 @@ class Oracle:
         except NothingToDo:
             return []
         except BadInput as error:
-            return [Violation("P10", tag(f"rerunning the completed command fails: {error}", QUOTED_ERROR))]
+            return [Violation("P10", f"rerunning the completed command fails: {error}", symptom=QUOTED_ERROR)]
         if (step := self._first_lasting_change(steps, self._lab.view())) is None:
             return []
         arguments = (getattr(step, field.name) for field in fields(step))
         nodes = [argument for argument in arguments if isinstance(argument, str)]
         text = f"rerunning the completed command would repeat a step: {step.title}"
-        return [Violation("P10", with_symptom(text, f"repeats {type(step).__name__}", *nodes))]
+        return [Violation("P10", text, symptom=Symptom.on(f"repeats {type(step).__name__}", *nodes))]
 
     def _first_lasting_change(self, steps: Sequence[Step], view: ClusterView) -> Step | None:
         """Return the first step that would make a lasting change, or None.
@@ -300,10 +304,6 @@ class Oracle:
 
 def _addresses(view: ClusterView, names: Sequence[str]) -> list[str]:
     return [node.address for name in names if (node := view.node(name)) is not None]
-
-
-def _format_violations(violations: Sequence[Violation]) -> tuple[str, ...]:
-    return tuple(str(violation) for violation in violations)
 
 
 def departing_and_joining_nodes(wanted: PlanRequest) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -31,7 +31,6 @@ from harness.rehearsal.receipt import (
     FIRST_ROUND,
     INCOMPLETE,
     determinism_data,
-    is_interrupted,
     worst_metrics_data,
 )
 from harness.rehearsal.replay import ImpactEvent
@@ -267,7 +266,7 @@ def find_worst_failure(rehearsal: Rehearsal) -> FailureGroup | None:
     """Return the most frequent of the failures that did the worst damage."""
 
     def rank(failure: FailureGroup) -> tuple[bool, Damage]:
-        return failure.verdict is not Verdict.UNSAFE, rate_damage(failure.shortest_run.reasons[0])
+        return failure.verdict is not Verdict.UNSAFE, rate_damage(failure.shortest_run.problems[0])
 
     return min(rehearsal.tally.failures, key=rank, default=None)
 
@@ -296,7 +295,7 @@ def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
 
 
 def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
-    if rehearsal.is_cut_short and not is_interrupted(rehearsal.stopped):
+    if rehearsal.is_cut_short and not rehearsal.is_interrupted:
         yield Remark("limits", rehearsal.stopped)
     stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
     yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
@@ -459,7 +458,7 @@ def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
 
 
 def short_verdict_line(rehearsal: Rehearsal) -> str:
-    head = "verdict: interrupted:" if is_interrupted(rehearsal.stopped) else "verdict:"
+    head = "verdict: interrupted:" if rehearsal.is_interrupted else "verdict:"
     tally = rehearsal.tally
     if rehearsal.again.differing:
         differences = (

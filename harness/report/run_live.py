@@ -14,7 +14,6 @@ from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
-from harness.cluster.runs.symptom import Symptom
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.durations import format_clock, format_minutes
@@ -22,7 +21,6 @@ from harness.report.heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
 
 STEPS_BEFORE, STEPS_AFTER = 2, 4
 """The number of steps displayed before and after the current one, chosen to fit a small terminal."""
@@ -56,8 +54,8 @@ def _is_same_problem(earlier: Progress, progress: Progress) -> bool:
     """Check whether both events wait for the same problem of the same nodes, such as a lag that has only grown."""
     if not earlier.kind == progress.kind == "waiting":
         return False
-    symptom = find_tag(progress.text, Symptom)
-    return symptom is not None and bool(symptom.nodes) and symptom == find_tag(earlier.text, Symptom)
+    symptom = progress.symptom
+    return symptom is not None and bool(symptom.nodes) and symptom == earlier.symptom
 
 
 class PlainReporter(Reporter):

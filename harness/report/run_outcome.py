@@ -68,7 +68,9 @@ class RunOutcome:
     def failures(self) -> tuple[str, ...]:
         """Return the unexpected outages, lost writes and violations of the final state."""
         outages = tuple(message for message, predicted in self.quorum_loss_messages.items() if not predicted)
-        return (*outages, *self.end.lost, *self.end.all_violations) if self.end is not None else outages
+        if self.end is None:
+            return outages
+        return (*outages, *(lost.text for lost in self.end.lost), *map(str, self.end.all_violations))
 
     @property
     def quorum_loss_messages(self) -> dict[str, bool]:
@@ -214,7 +216,7 @@ def client_lines(history: History, end: EndCheckResult | None) -> list[str]:
     if end is None:
         return lines
     if end.lost:
-        lines += [f"LOST:    {'; '.join(map(clean, end.lost))}"]
+        lines += [f"LOST:    {'; '.join(clean(lost.text) for lost in end.lost)}"]
     elif end.unchecked_databases:
         lines += [
             f"client:  not checked for lost writes: no member of {' or '.join(end.unchecked_databases)} responded"
@@ -231,8 +233,8 @@ def end_lines(end: EndCheckResult, *, has_tested_writes: bool = True) -> list[st
         leader = end.leaders.get(name)
         leader_text = f"leader {clean(leader)}" if leader else "no leader"
         lines.append(f"{name}:      {format_count(len(members), 'member')} ({', '.join(members)}), {leader_text}")
-    lines += [f"problem: {clean(problem)}" for problem in end.problems]
-    lines += [f"BROKEN:  {clean(violation)}" for violation in end.all_violations]
+    lines += [f"problem: {clean(problem.text)}" for problem in end.problems]
+    lines += [f"BROKEN:  {clean(str(violation))}" for violation in end.all_violations]
     if end.unchecked_ports:
         lines.append(f"warning: {clean(end.unchecked_ports)}")
     if end.problems or end.all_violations or end.lost:
@@ -285,13 +287,13 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
             client[database.value] = {"acknowledged": rows, "longestStallSeconds": stall}
         client["probeIntervalSeconds"] = history.interval if isinstance(history, ProbeHistory) else None
         client["unmeasuredSeconds"] = round(history.unmeasured, 3) if isinstance(history, ProbeHistory) else 0.0
-        client["rows"] = end and {"lost": list(end.lost), "notAsked": list(end.unchecked_databases)}
+        client["rows"] = end and {"lost": [lost.text for lost in end.lost], "notAsked": list(end.unchecked_databases)}
     unfinished = end.unfinished_change if end is not None else None
     final_state = end and {
         "members": {name: list(members) for name, members in end.members.items()},
         "leaders": dict(end.leaders),
-        "problems": list(end.problems),
-        "violations": list(end.all_violations),
+        "problems": list(map(str, end.problems)),
+        "violations": list(map(str, end.all_violations)),
         "inOrder": not (end.problems or end.all_violations or end.lost),
         "unfinishedChange": unfinished and {"description": unfinished.description, "advice": unfinished.advice},
     }

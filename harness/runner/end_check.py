@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, Pod, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
 from harness.cluster.client_ports.problems import describe_unchecked_ports
 from harness.cluster.ovs_restart.deferred_lists import find_deferred
+from harness.cluster.preflight import Check
+from harness.cluster.runs.symptom import HealthProblem
 from harness.executor import LabExecutor, WaitTimeout
-from harness.invariants import EndState, Monitor, NoLostWrite, violations
+from harness.invariants import EndState, Monitor, NoLostWrite, Violation, violations
 from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
@@ -20,7 +22,6 @@ from harness.procedures.steps import AwaitVoter
 from harness.procedures.steps.client_ports import probe_until_open
 from harness.runner.evaluation import StallLimit, evaluate_run
 from harness.runner.session import MonitoredExecutor, end_state
-from harness.util.tagged_text import find_tag
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, allowed after a run for every server to become a caught-up voter."""
@@ -28,10 +29,17 @@ SETTLE_TIMEOUT = 120.0
 
 @dataclass(frozen=True, slots=True)
 class UnfinishedChange:
-    """The tag of a restore's warning that another run is unfinished. ``advice`` has the commands that end that run."""
+    """An unfinished run that changes the members. ``advice`` has the commands that end that run."""
 
     description: str
     advice: str
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedChangeWarning(Check):
+    """The warning that a restore runs during ``change``."""
+
+    change: UnfinishedChange = field(kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +53,9 @@ class EndCheckResult:
 
     members: Mapping[str, tuple[str, ...]]
     leaders: Mapping[str, str | None]
-    problems: tuple[str, ...]
-    violations: tuple[str, ...]
-    lost: tuple[str, ...]
+    problems: tuple[HealthProblem, ...]
+    violations: tuple[Violation, ...]
+    lost: tuple[Violation, ...]
     unchecked_databases: tuple[str, ...] = ()
     abandoned_rows: tuple[str, ...] = ()
     deferred: tuple[str, ...] = ()
@@ -60,9 +68,9 @@ class EndCheckResult:
     """The write outages that the run must not have had, with the worst first."""
 
     @property
-    def all_violations(self) -> tuple[str, ...]:
+    def all_violations(self) -> tuple[Violation, ...]:
         """The violations, followed by that of the worst outage."""
-        return (*self.violations, *(str(outage.violation) for outage in self.outages[:1]))
+        return (*self.violations, *(outage.violation for outage in self.outages[:1]))
 
 
 def wait_until_settled(executor: LabExecutor) -> None:
@@ -113,8 +121,8 @@ def check_end_state(
     found = (*evaluation.unsafe, *(evaluation.incomplete if finished else ()))
     # The violations during the run come first, because they usually explain those of the end state.
     found = tuple(sorted((v for v in found if v.invariant not in exempt), key=lambda v: v.at is None))
-    lost = tuple(v.text for v in found if v.invariant == NoLostWrite.id and v.at is None and history is not None)
-    others = [str(v) for v in found if v.invariant != NoLostWrite.id]
+    lost = tuple(v for v in found if v.invariant == NoLostWrite.id and v.at is None and history is not None)
+    others = [v for v in found if v.invariant != NoLostWrite.id]
     pairs = {database.value: end.view.leader(database) for database in DATABASES}
     return EndCheckResult(
         members={database.value: health.member_hosts(end.view, database) for database in DATABASES},
@@ -142,7 +150,7 @@ def _wait_for_followers(executor: LabExecutor, plan: Plan, history: History | No
 
 
 def _find_unfinished_change(plan: Plan) -> UnfinishedChange | None:
-    return next(filter(None, (find_tag(check.seen, UnfinishedChange) for check in plan.checks)), None)
+    return next((check.change for check in plan.checks if isinstance(check, UnfinishedChangeWarning)), None)
 
 
 def _list_properties_of_change(restore: Plan) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
 from harness.cluster.reversible import can_roll_back as can_roll_back  # noqa: PLC0414
+from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_member
 from harness.cluster.timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
@@ -43,7 +44,7 @@ from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
 from harness.runner.unlisted_leader import RevertGuard
-from harness.util.tagged_text import has_tag, keep_tags
+from harness.util.tagged_text import has_tag
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
@@ -112,6 +113,8 @@ class Progress:
     step: Step
     at: float
     text: str = ""
+    symptom: Symptom | None = None
+    """The symptom of the problem that a ``waiting`` event reports, if it has one."""
 
 
 ProgressCallback = Callable[[Progress], None]
@@ -185,6 +188,7 @@ class Runner:
         )
         self._watched: tuple[int, Step, RestartWatcher] | None = None
         self._wait_reason = ""
+        self._wait_symptom: Symptom | None = None
         """The reason in the latest progress event of the current step."""
         self._plan = plan
         self._journal = journal
@@ -351,7 +355,7 @@ class Runner:
         if self._control is not None and (reason := self._control.before(number, view := self._executor.view())):
             raise self._build_stop_error(number, reason, view)
         started = self._executor.now()
-        self._wait_reason = ""
+        self._wait_reason, self._wait_symptom = "", None
         self._report_progress("started", number, step)
         self._suspension_guard.start_step()
         self._revert_guard.start_step(step)
@@ -382,12 +386,16 @@ class Runner:
                 raise
             seen, why, todo = str(error), f"step {step.title!r} did not finish", self._blocking_finding_advice()
             seen += f"; {restarts.latest.summary}" if restarts.latest is not None else ""
-            seen = keep_tags(seen, error.reason)  # The explanation uses the tags to find the step at fault.
+            member = find_unlabeled_member(self._wait_symptom)
             if not self._has_changed_cluster:
-                raise Refused(seen, why=f"{why}, and nothing was changed yet", todo=todo) from error
+                raise Refused(
+                    seen, why=f"{why}, and nothing was changed yet", todo=todo, unlabeled_member=member
+                ) from error
             if step.repeatable:
-                raise Inconclusive(seen, why="the change may still take effect", todo=todo) from error
-            raise StepFailed(seen, why=why, todo=todo) from error
+                raise Inconclusive(
+                    seen, why="the change may still take effect", todo=todo, unlabeled_member=member
+                ) from error
+            raise StepFailed(seen, why=why, todo=todo, unlabeled_member=member) from error
         finally:
             self._watched = None
         if isinstance(step, Backup):
@@ -454,7 +462,7 @@ class Runner:
         problem, view = self._check_precondition(step, view)
         if problem is None:
             return view
-        self._report_wait("waiting", number, step, reason=problem.seen)
+        self._report_wait("waiting", number, step, reason=problem.seen, symptom=problem.symptom)
         remaining: Problem | None = problem
 
         def ready() -> bool:
@@ -465,7 +473,7 @@ class Runner:
             self._stop_if_requested(number, step, view, is_ready=False)
             if self._has_changed_cluster:
                 self._check_suspension(view)
-            self._report_wait("waiting", number, step, reason=remaining.seen)
+            self._report_wait("waiting", number, step, reason=remaining.seen, symptom=remaining.symptom)
             return False
 
         with suppress(WaitTimeout):
@@ -473,13 +481,13 @@ class Runner:
         if remaining is None:
             return view
         if not self._has_changed_cluster:
-            raise Refused(remaining.message, why=remaining.why, todo=remaining.todo)
+            raise remaining.to_error(Refused)
         todo = (
             f"{remaining.todo}; to continue from the current state: ovnswap resume"
             if remaining.todo
             else self._blocking_finding_advice()
         )
-        raise StepFailed(remaining.message, why=remaining.why, todo=todo)
+        raise remaining.to_error(StepFailed, todo)
 
     def _check_precondition(self, step: Step, view: ClusterView) -> tuple[Problem | None, ClusterView]:
         """Return the problem that blocks ``step``, or None, together with the view on which the step can act."""
@@ -509,7 +517,8 @@ class Runner:
             nonlocal last, single_cluster_at
             view = self._executor.view()
             if (waiting := step.pending(view)) is not None:
-                self._report_wait("waiting", number, step, reason=waiting)
+                symptom = waiting.symptom if isinstance(waiting, HealthProblem) else None
+                self._report_wait("waiting", number, step, reason=str(waiting), symptom=symptom)
                 self._rebuild_guard.check_waiting(step, view, view.at - started)
                 self._check_suspension(view)
                 step.tend(self._executor, view)
@@ -524,20 +533,20 @@ class Runner:
                     raise StepFailed(seen, why=why, todo=self._blocking_finding_advice())
             else:
                 step.finish(self._executor, view)
-            last = waiting or ""
+            last = str(waiting or "")
             return waiting is None
 
         try:
             self._executor.wait(done, extend_timeout(step.deadline, self._database_size), step.title)
         except WaitTimeout as timeout:
-            reason = keep_tags(f"{step.title}: {last}", last) if last else timeout.reason
+            reason = f"{step.title}: {last}" if last else timeout.reason
             raise WaitTimeout(reason, timeout.timeout, is_step=True) from None
 
-    def _report_wait(self, kind: str, number: int, step: Step, *, reason: str) -> None:
+    def _report_wait(self, kind: str, number: int, step: Step, *, reason: str, symptom: Symptom | None = None) -> None:
         """Report ``reason``, unless it is still the same."""
         if reason != self._wait_reason:
-            self._wait_reason = reason
-            self._report_progress(kind, number, step, reason)
+            self._wait_reason, self._wait_symptom = reason, symptom
+            self._report_progress(kind, number, step, reason, symptom=symptom)
 
     def _report_action(self, condition: str) -> None:
         """Report the condition that the current step's action waits for, or "" if it is not waiting."""
@@ -606,9 +615,11 @@ class Runner:
         if self._journal is not None:
             self._journal.record(event, **values)
 
-    def _report_progress(self, kind: str, number: int, step: Step, text: str = "") -> None:
+    def _report_progress(
+        self, kind: str, number: int, step: Step, text: str = "", *, symptom: Symptom | None = None
+    ) -> None:
         if (watch := self._watch_action if kind == "acting" else self._watch) is not None:
-            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text))
+            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text, symptom))
 
 
 def procedure_option(procedure: str) -> str:

@@ -18,6 +18,7 @@ from harness.report.page import Page
 from harness.report.rehearsal_page import rehearsal_page
 from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from tests.support.html_page import recording
+from tests.support.messages import build_reasons
 
 NB_ID, SB_ID = "0a1b2c3d-1111-4222-8333-444455556666", "9f8e7d6c-1111-4222-8333-444455556666"
 SPEC = ClusterSpec(
@@ -39,7 +40,10 @@ RUNS = (
     faulty_run("6:before:foreign-pause", verdict=Verdict.REFUSED, at_zero=412.0),
     faulty_run("4:before:crash@ams-3", verdict=Verdict.VOID),
     faulty_run(
-        "12:before:wipe@ams-2", verdict=Verdict.LAID, reasons=("also when idle", "L1: no leader"), without=900.0
+        "12:before:wipe@ams-2",
+        verdict=Verdict.LAID,
+        problems=build_reasons("also when idle", "L1: no leader"),
+        without=900.0,
     ),
 )
 

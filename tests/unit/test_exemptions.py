@@ -117,8 +117,7 @@ def kick_after_losing_leader(lab, is_exempt):
 
 def run_commands(lab, commands, spec):
     (path := lab.folder / "drill.sh").write_text("\n".join(["#!/bin/bash", *commands, ""]))
-    failures = run_script(path, spec).failures
-    return {find_invariant_id(failure) for failure in failures}
+    return set(map(find_invariant_id, run_script(path, spec).problems))
 
 
 def stop_servers_in_script(lab, is_exempt):

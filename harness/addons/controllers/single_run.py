@@ -41,7 +41,6 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
-from harness.invariants import NoLostWrite, Violation
 from harness.report.page.svg import format_time
 from harness.runner.evaluation import StallLimit
 from harness.util.phrases import count_noun
@@ -505,10 +504,9 @@ def _find_failures(
     now, last = lab.cluster.now(), _describe_last_change(changes, math.inf)
     nodes = [node["metadata"] for node in lab.cluster.kube.store.list("Node")]
     result: PracticeResult = lab.server.call_between_requests(partial(lab.practice.end, limit))
-    lost = (str(Violation(NoLostWrite.id, text)) for text in result.end.lost)
-    for message in (*lost, *result.end.violations):
-        if not is_tidiness_violation(message):
-            yield ControllerFailure("unsafe", message, last)
+    for violation in (*result.end.lost, *result.end.violations):
+        if not is_tidiness_violation(violation):
+            yield ControllerFailure("unsafe", str(violation), last)
     for outage in sorted(result.end.outages, key=lambda outage: (outage.at, outage.database.value)):
         cause = _describe_last_change(changes, outage.at)
         yield ControllerFailure("unsafe", str(outage.violation), cause, outage.seconds, outage.at)
@@ -537,8 +535,8 @@ def _find_failures(
         yield ControllerFailure(
             "stuck", f"nb and sb have different members (nb: {', '.join(nb)}; sb: {', '.join(sb)})", last
         )
-    for message in (*result.end.problems, *filter(is_tidiness_violation, result.end.violations)):
-        yield ControllerFailure("stuck", message, last)
+    for problem in (*result.end.problems, *filter(is_tidiness_violation, result.end.violations)):
+        yield ControllerFailure("stuck", str(problem), last)
     late = sum(change.at > now - IDLE_WINDOW_SECONDS for change in changes)
     if late > MAX_IDLE_CHANGES:
         yield ControllerFailure(

@@ -10,8 +10,11 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cache
 
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.procedure_names import PlanVerb
+from harness.invariants.base import (
+    ViolationKind,
+    find_violation_kind,
+)
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Sleep
 from harness.rehearsal import single_run
@@ -21,7 +24,6 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import OperatorFault
 from harness.rehearsal.faults.context import OUT
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.util.tagged_text import has_tag
 
 ExemptionCheck = Callable[[str, RunSummary], str]
 """A function that takes a stage name and a failed run. It returns why the run is exempt, or "" if it is not."""
@@ -86,7 +88,7 @@ def _explain_stop(run: RunSummary, verb: str) -> str:
             return "the plan stops because another node is permanently down, and that node must be replaced first"
     # A repair cannot replace the pod of a dead node. Kubernetes keeps that pod until its kubelet responds (Kubernetes
     # documentation, Pod Lifecycle).
-    is_only_incomplete = all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
+    is_only_incomplete = all(find_violation_kind(problem) is ViolationKind.INCOMPLETE_RUN for problem in run.problems)
     if verb == PlanVerb.REPAIR and is_lost and is_target and is_only_incomplete:
         return "the repair cannot finish because its node is permanently down, and the run caused no other problem"
     return ""

@@ -308,6 +308,7 @@ class StageRunner:
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
+        is_interrupted = self._settings.should_stop()
         return GateResult(
             subject=subject,
             digest=digest,
@@ -325,7 +326,8 @@ class StageRunner:
             tolerated_failures=tuple(self._group_exempt_runs()),
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
-            incomplete_reason=INTERRUPTED if self._settings.should_stop() else self._stop_reason,
+            incomplete_reason=INTERRUPTED if is_interrupted else self._stop_reason,
+            is_interrupted=is_interrupted,
             strict=self._settings.strict,
             min_coverage=self._settings.min_coverage,
             unrepeatable_runs=self._unrepeatable_count,

@@ -173,7 +173,7 @@ def _describe_harm(run: ScriptRun) -> str:
 
     Other problems are ignored, because the cluster was already broken before the program started.
     """
-    if run.judged.end.lost and run.judged.end.lost[0] in run.failures:
+    if run.judged.end.lost and run.judged.end.lost[0].text in run.failures:
         return "acknowledged writes are lost"
     return "quorum is lost" if run.has_lost_quorum else ""
 

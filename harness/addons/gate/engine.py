@@ -203,8 +203,8 @@ def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
         # A rerun may use the steps of the built-in procedure, which the file does not have.
         if step.number <= len(written_steps) and written_steps[step.number - 1].step.title == step.title:
             return written_steps[step.number - 1].line
-    when = find_violation_time(run.reasons[0])
-    events = (find_tag(message, StepEvent) for at, message in run.story if when is None or at <= when)
+    when = round(find_violation_time(run.problems[0]), 0)  # Reports show the time in whole seconds.
+    events = (find_tag(message, StepEvent) for at, message in run.story if at <= when)
     started = [written_steps[event.number - 1] for event in events if event and event.number <= len(written_steps)]
     candidates = [written for written in started if not written.step.read_only] or started
     return candidates[-1].line if candidates else subject.line

@@ -6,6 +6,9 @@ from dataclasses import replace
 
 from harness.addons.gate.result import FailureMode
 from harness.cluster.recording import RecordedStep, Recording
+from harness.invariants.base import (
+    RunNote,
+)
 from harness.rehearsal import single_run
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import normalize_reason
@@ -31,7 +34,7 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
         return replace(failure, shortest_run=summary, simulated_recording=recording)
     reason = f"the plan stops at step {step.number} ({step.title}): {step.reply}"
     first_attempt = tuple(event for event in summary.story if event[0] <= (step.ended or step.started))
-    shortest = replace(summary, reasons=(reason,), story=first_attempt)
+    shortest = replace(summary, problems=(RunNote(reason),), story=first_attempt)
     return replace(
         failure,
         words=normalize_reason(reason, case.spec.node_names()),

@@ -13,12 +13,13 @@ from harness.addons.gate.result import FailureMode
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import Recording
 from harness.errors import OvnswapError, WaitTimeout
+from harness.invariants.base import find_invariant_id
 from harness.invariants.procedure import WorstMargin
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import normalize_reason, violated_invariants
+from harness.rehearsal.statistics import normalize_reason
 from harness.tape import ScheduleSource
 from harness.util.signals import Halted, StopFlag, allow_interruption
 
@@ -104,9 +105,8 @@ def _failed_properties(run: RunSummary) -> list[str]:
     A name is the ID of a violated property, such as P1. For any other problem, it is the generalized message.
     """
     properties = []
-    for reason in run.reasons:
-        (name,) = violated_invariants(replace(run, reasons=(reason,)))
-        properties.append(normalize_reason(reason, run.case.spec.node_names()) if name == run.verdict.value else name)
+    for problem in run.problems:
+        properties.append(find_invariant_id(problem) or normalize_reason(str(problem), run.case.spec.node_names()))
     if run.case.wanted.procedure == ProcedureName.SCRIPT and run.verdict is Verdict.UNSAFE and run.lowest < 0:
         # The replay runs the parsed steps at another pace, so a different rule may be the first to report the loss.
         properties.insert(0, WorstMargin.id)

@@ -20,7 +20,7 @@ from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
 from harness.cluster.recording import Recording
-from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent, is_interrupted
+from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.rehearsal.statistics import describe_failure, failure_key
@@ -168,6 +168,8 @@ class GateResult:
     metrics: GateMetrics
     seconds: float
     incomplete_reason: str = ""
+    is_interrupted: bool = False
+    """Whether the user stopped the gate."""
     regressions: tuple[str, ...] = ()
     """The metrics in which this procedure is worse than the baseline procedure that it was compared with."""
     strict: bool = False
@@ -325,7 +327,7 @@ class GateResult:
         """The reason why testing is insufficient to pass, or "" if it is sufficient."""
         if reason := explain_gaps(self.gaps):
             return reason
-        if is_interrupted(self.incomplete_reason):
+        if self.is_interrupted:
             return "the gate was interrupted"
         if self.pull_request is not None and self.pull_request.has_missing_runs:
             return f"the gate stopped after {count_noun(self.runs, 'run')}, because {self.incomplete_reason}"

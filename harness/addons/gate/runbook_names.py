@@ -64,7 +64,8 @@ class RunbookNames:
         """
         run = failure.shortest_run
         events = tuple((at, self.rename_in_text(message)) for at, message in run.story)
-        shortest = replace(run, reasons=tuple(map(self.rename_in_text, run.reasons)), story=events)
+        problems = tuple(replace(problem, text=self.rename_in_text(problem.text)) for problem in run.problems)
+        shortest = replace(run, problems=problems, story=events)
         if run.explanation is not None:
             shortest = replace(shortest, explanation=run.explanation.map_text(self.rename_in_text))
         return replace(

@@ -500,7 +500,7 @@ class _ScriptRunner:
     def _with_cause(self, failure: FailureMode) -> FailureMode:
         case = failure.shortest_run.case
         result, rerun = self._results[case], self.script.make_rerun_callback(case, self._settings.should_stop)
-        if (reported := failure.shortest_run.reasons[0]) in result.failures[1:]:
+        if (reported := failure.shortest_run.problems[0]) in result.problems[1:]:
             result = replace(result, selected_failure=reported)  # The base has the run's first failure too.
         change = (
             result.suspect_change

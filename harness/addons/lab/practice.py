@@ -19,12 +19,12 @@ from harness.cluster.missing_files import find_members_without_file, with_missin
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.runs.actual_state import with_lab_reports
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import HealthProblem, Symptom
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants import CATALOGUE, Grade
 from harness.invariants.actions import OPERATOR, OperatorAction
-from harness.invariants.base import find_invariant_id
+from harness.invariants.base import Violation
 from harness.procedures.plan import Plan
 from harness.procedures.steps.client_ports import add_port_probes
 from harness.report.status import IncompleteChange, build_status_report
@@ -223,14 +223,15 @@ class PracticeSession:
                     names = self._cluster.files(node).names if status.is_member else None
                     if names is not None and database.file not in names:
                         lost = f"the {database} file on {node} is missing, so this member cannot survive a restart"
-                        end = replace(end, problems=(*end.problems, with_symptom(lost, "missing file", node)))
+                        problem = HealthProblem(lost, Symptom.on("missing file", node))
+                        end = replace(end, problems=(*end.problems, problem))
             if finished:
                 end = replace(end, problems=(*end.problems, *self._find_stopped_kubelets()))
             for at, fault, changed in self._cluster.fired()[self._earlier_fault_count :]:
                 self._recorder.record_event(at, MarkKind.FAULT, str(fault) + ("" if changed else " (no effect)"))
             for at, description in self.infrastructure.log:
                 self._recorder.record_event(at, MarkKind.FAULT, f"infrastructure event: {description}")
-            reasons = (*end.lost, *end.all_violations, *end.problems)
+            reasons = (*(lost.text for lost in end.lost), *map(str, end.all_violations), *map(str, end.problems))
             verdict = "failed" if reasons else "done"
             recording = self._recorder.recording(self._cluster.name, verdict, reasons, history)
             # A tolerance of None means that no server responded. In a lab, this can only mean that none was running, so
@@ -253,24 +254,25 @@ class PracticeSession:
             return self._client.stop(), None
         return self._stopped_history, self._client.stop()
 
-    def _find_stopped_kubelets(self) -> list[str]:
+    def _find_stopped_kubelets(self) -> list[HealthProblem]:
         """Return a problem for each member without a kubelet. Raft is healthy, but nothing would restart its pod."""
         members = health.all_member_hosts(with_lab_reports(self._cluster.view()))
         return [
-            with_symptom(f"the kubelet on member {machine.name} is still stopped", "kubelet stopped", machine.name)
+            HealthProblem(
+                f"the kubelet on member {machine.name} is still stopped", Symptom.on("kubelet stopped", machine.name)
+            )
             for machine in self._cluster.machines
             if machine.address in members and self._cluster.kube.is_kubelet_stopped(machine.name)
         ]
 
 
-def is_tidiness_violation(violation: str) -> bool:
-    """Return whether the message ``violation`` names a property whose violation can mean unfinished work.
+def is_tidiness_violation(violation: Violation) -> bool:
+    """Return whether ``violation`` belongs to a property whose violation can mean unfinished work.
 
     An example is a rollout that was left paused. Such a property has the grade ``Grade.ORDER``, either throughout the
     run or for the end state.
     """
-    invariant_id = find_invariant_id(violation)
     return any(
-        invariant.id == invariant_id and Grade.ORDER in (invariant.grade, invariant.end_grade)
+        invariant.id == violation.invariant and Grade.ORDER in (invariant.grade, invariant.end_grade)
         for invariant in CATALOGUE
     )

@@ -378,7 +378,7 @@ def pending_condition(step: Step, view: ClusterView, files: Callable[[str], Node
     pending = step.pending(view)
     if pending is None and not step.idle(view, files):
         pending = step.done_when(view)
-    return pending or ""
+    return str(pending or "")
 
 
 def step_lines(plan: Plan, number: int, view: ClusterView) -> list[str]:

@@ -618,9 +618,9 @@ def _run_once(
 def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> single_run.RunSummary:
     """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
     summary = replace(summary, skipped_command=skipped_command)
-    has_stalled = any(has_tag(reason, WRITE_STALL) for reason in summary.reasons)
+    has_stalled = any(problem.symptom == WRITE_STALL for problem in summary.problems)
     if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
-        return replace(summary, verdict=single_run.Verdict.DONE, reasons=(), explanation=None)
+        return replace(summary, verdict=single_run.Verdict.DONE, problems=(), explanation=None)
     return summary
 
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants._procedure.effects import kicked_host
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import EndState, Grade, Invariant
+from harness.invariants.base import EndState, Grade, Invariant, Violation
 
 
 class Resumable(Invariant):
@@ -32,10 +32,10 @@ class Resumable(Invariant):
         self._was_interrupted = self._was_interrupted or ending.how == "died"
         self._last = ending.how
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         if self._was_interrupted and self._last not in ("done", "refused"):
             text = f"rerunning the command did not finish the interrupted run (outcome: {self._last})"
-            return [with_symptom(text, "not resumed")]
+            return [Violation(self.id, text, symptom=Symptom("not resumed"))]
         return []
 
 
@@ -66,23 +66,24 @@ class NotVacuous(Invariant):
         self._action_count += ending.acts
         self._last = ending
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         last, before = self._last, end.before
         if last is None or last.how != "done" or before is None or not (last.leaves or last.comes):
             return []
         problems = (
             []
             if self._action_count or self._was_done_by_others(last, before)
-            else ["the run succeeded without any change"]
+            else [Violation(self.id, "the run succeeded without any change")]
         )
         for database in DATABASES:
             initial_members = health.member_hosts(before, database)
             if (not last.leaves or last.leaves not in initial_members) and (
                 not last.comes or last.comes in initial_members
             ):
-                problems.append(f"{database} already had the requested members before the run")
+                problems.append(Violation(self.id, f"{database} already had the requested members before the run"))
             if end.history is not None and not end.history.acknowledged(database):
-                problems.append(with_symptom(f"{database} acknowledged no client writes during the run", "no writes"))
+                text = f"{database} acknowledged no client writes during the run"
+                problems.append(Violation(self.id, text, symptom=Symptom("no writes")))
         return problems
 
     def _was_done_by_others(self, last: Ending, before: ClusterView) -> bool:

@@ -6,11 +6,9 @@ from collections.abc import Iterable
 
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.addresses import host_of
-from harness.cluster.problem_tags import ProblemKind, SetBy
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import Damage, EndState, Grade, Invariant
-from harness.util.tagged_text import tag
+from harness.invariants.base import Damage, EndState, Grade, Invariant, SetBy, Violation, ViolationKind
 
 
 class FilesAfterRemoval(Invariant):
@@ -59,21 +57,23 @@ class FilesAfterRemoval(Invariant):
                 text = f"{act.actor} deleted the database files on {node.name}, which is still a member of {database}"
                 self.report_violation(text, database)
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for name in end.retired:
             node, pod = end.view.node(name), end.view.central_pod(name)
             reachable = node is not None and node.ready
             if pod is not None and reachable and pod.phase == "Running":
                 text = f"pod {pod.name} is still running on the removed node {name}"
-                problems.append(tag(with_symptom(text, "pod left", name), SetBy("scale", CENTRAL)))
+                symptom = Symptom.on("pod left", name)
+                problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("scale", CENTRAL)))
             files = end.files.get(name)
             cleared_at = self._cleared.get(name)
             was_restored = cleared_at is not None and self.context.put_back.get(name, -1.0) >= cleared_at
             is_exempt = was_restored or name in self._left_to_operator
             if reachable and not is_exempt and files is not None and files.databases:
                 text = f"the removed node {name} still has {', '.join(files.databases)}"
-                problems.append(tag(with_symptom(text, "files left", name), SetBy("remove_directory", name)))
+                symptom = Symptom.on("files left", name)
+                problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("remove_directory", name)))
         return problems
 
 
@@ -102,8 +102,8 @@ class LastCopy(Invariant):
             return
         for database, rows in self.context.last_copies.items():
             if not any(rows <= copy for copy in self.context.copies(database)):
-                text = tag(f"{database}: {act} {LAST_COPY_MESSAGE}", ProblemKind.LAST_COPY_DESTROYED)
-                self.report_violation(text, database, once=str(database))
+                text = f"{database}: {act} {LAST_COPY_MESSAGE}"
+                self.report_violation(text, database, once=str(database), kind=ViolationKind.LAST_COPY_DESTROYED)
 
     def at_end(self, end: EndState) -> Iterable[str]:
         for database, rows in self.context.last_copies.items():

@@ -7,23 +7,30 @@ from collections.abc import Collection, Iterable
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
-from harness.cluster.problem_tags import ProblemKind, SetBy, ValueMismatch
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.cluster.saved_fields import has_temporary_min_ready, original_min_ready_seconds
 from harness.cluster.unqueried import find_unqueried_voters
-from harness.invariants.base import EndState, Grade, Invariant
-from harness.util.tagged_text import tag
+from harness.invariants.base import EndState, Grade, Invariant, SetBy, Violation
 
 
-def _tag_mismatch(text: str, subject: str, observed: Collection[str], expected: Collection[str]) -> str:
-    """Return the violation message ``text`` with a :class:`ValueMismatch` attached as machine-readable metadata.
+def _describe_mismatch(
+    invariant: str,
+    text: str,
+    *,
+    subject: str,
+    observed: Collection[str],
+    expected: Collection[str],
+    set_by: SetBy | None = None,
+) -> Violation:
+    """Return the violation for a list of addresses that differs from the expected one.
 
-    The metadata holds the addresses that are in only one of ``observed`` and ``expected``. An empty address, from a pod
-    that has none yet, is ignored. The symptom names ``subject``, and says whether addresses are missing or unexpected.
+    The symptom names ``subject``, and says whether addresses are missing or unexpected. An empty address, from a pod
+    that has none yet, is not a mismatched host.
     """
     missing, unexpected = {*expected} - {*observed}, {*observed} - {*expected}
-    text = with_symptom(text, f"{subject}: {len(missing)} missing, {len(unexpected)} unexpected")
-    return tag(text, ValueMismatch(frozenset(host for host in missing | unexpected if host)))
+    symptom = Symptom(f"{subject}: {len(missing)} missing, {len(unexpected)} unexpected")
+    hosts = frozenset(host for host in missing | unexpected if host)
+    return Violation(invariant, text, symptom=symptom, set_by=set_by, mismatched_hosts=hosts)
 
 
 class SameMembers(Invariant):
@@ -32,7 +39,7 @@ class SameMembers(Invariant):
     source = "ovn-kubernetes #1717; kube-ovn #7112"
     grade = Grade.ORDER
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         expected = sorted(end.expected)
         for database in DATABASES:
             statuses = {host_of(status.address): status for _, status in end.view.statuses(database)}
@@ -41,18 +48,19 @@ class SameMembers(Invariant):
                     text = f"{database} server at {host} is not responding"
                     if host in find_unqueried_voters(end.view, database):
                         text = f"{database} server at {host} still votes, but cannot be queried; check its kubelet"
-                    yield with_symptom(text, "unresponsive", host)
+                    yield Violation(self.id, text, symptom=Symptom.on("unresponsive", host))
                     continue
                 if (configured := sorted(host_of(server.address) for server in status.servers)) != expected:
                     text = (
                         f"{database} server at {host} has members {','.join(configured)}, expected {','.join(expected)}"
                     )
-                    if set(expected) <= set(configured):
-                        text = tag(text, SetBy("kick", database))
-                    yield _tag_mismatch(text, "members", [host, *configured], expected)
+                    kick = SetBy("kick", database) if set(expected) <= set(configured) else None
+                    yield _describe_mismatch(
+                        self.id, text, subject="members", observed=[host, *configured], expected=expected, set_by=kick
+                    )
                 if not status.is_member:
                     text = f"{database} server at {host} is not a member (status: {status.status})"
-                    yield with_symptom(text, f"status {status.status}", host)
+                    yield Violation(self.id, text, symptom=Symptom.on(f"status {status.status}", host))
 
 
 class AddressAgreement(Invariant):
@@ -70,11 +78,11 @@ class AddressAgreement(Invariant):
     source = "kube-ovn #6721, #6815"
     grade = Grade.ORDER
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         expected = sorted(end.expected)
         return [*self._check_address_lists(end, expected), *self._check_placement(end, expected)]
 
-    def _check_address_lists(self, end: EndState, expected: list[str]) -> list[str]:
+    def _check_address_lists(self, end: EndState, expected: list[str]) -> list[Violation]:
         """Check NODE_IPS and OVN_DB_IPS in each workload and in its running pods."""
         problems = []
         expected_text = ",".join(expected)
@@ -90,13 +98,16 @@ class AddressAgreement(Invariant):
             listed = sorted(split_list(workload.env.get(variable, "")))
             if variable in workload.env and listed != expected:
                 text = f"{workload.ref} has {variable} {','.join(listed)}, expected {expected_text}"
-                text = _tag_mismatch(text, workload.ref, listed, expected)
-                problems.append(tag(text, SetBy("set_env", workload.name)))
+                set_by = SetBy("set_env", workload.name)
+                problems.append(
+                    _describe_mismatch(
+                        self.id, text, subject=workload.ref, observed=listed, expected=expected, set_by=set_by
+                    )
+                )
             elif outdated:
                 text = f"{workload.ref} has pods with outdated {variable} ({len(outdated)}, including {outdated[0]})"
-                problems.append(
-                    tag(with_symptom(text, f"{workload.ref}: outdated pods"), SetBy("delete_pods", workload.app))
-                )
+                symptom = Symptom(f"{workload.ref}: outdated pods")
+                problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("delete_pods", workload.app)))
         return problems
 
     def _may_stay_outdated(self, end: EndState, name: str) -> bool:
@@ -110,7 +121,7 @@ class AddressAgreement(Invariant):
             return False
         return any(workload.name == name for workload in find_deferred(end.before))
 
-    def _check_placement(self, end: EndState, expected: list[str]) -> list[str]:
+    def _check_placement(self, end: EndState, expected: list[str]) -> list[Violation]:
         """Check the labeled nodes, the Ready ovn-central pods and the replica count."""
         problems = []
         expected_text = ",".join(expected)
@@ -118,17 +129,20 @@ class AddressAgreement(Invariant):
         if labelled != expected:
             text = f"the labeled nodes are {','.join(labelled)}, expected {expected_text}"
             wrong_node = end.view.name_at(min({*labelled} ^ {*expected}, default=""))
-            problems.append(tag(_tag_mismatch(text, "labels", labelled, expected), SetBy("label_node", wrong_node)))
+            set_by = SetBy("label_node", wrong_node)
+            problems.append(
+                _describe_mismatch(self.id, text, subject="labels", observed=labelled, expected=expected, set_by=set_by)
+            )
         pods = [p for p in end.view.pods_of(CENTRAL) if not p.terminating and p.phase in ("Running", "Pending")]
         ready = sorted(pod.address or "" for pod in pods if pod.ready)
         if ready != expected:
             text = f"Ready ovn-central pods are at {','.join(ready)}, expected {expected_text}"
-            problems.append(_tag_mismatch(text, "Ready pods", ready, expected))
+            problems.append(_describe_mismatch(self.id, text, subject="Ready pods", observed=ready, expected=expected))
         central = end.view.workload(CENTRAL)
         if central is not None and central.replicas != len(expected):
             text = f"{central.ref} has {central.replicas} replicas, expected {len(expected)}"
-            text = with_symptom(text, f"replicas: {central.replicas - len(expected):+}")
-            problems.append(tag(text, ValueMismatch(), SetBy("scale", CENTRAL)))
+            symptom = Symptom(f"replicas: {central.replicas - len(expected):+}")
+            problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("scale", CENTRAL)))
         return problems
 
 
@@ -144,18 +158,18 @@ class RolloutRestored(Invariant):
     source = "Kubernetes: a paused Deployment does not roll out template changes"
     grade = Grade.ORDER
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for workload in end.view.workloads:
             before = end.before.workload(workload.name) if end.before is not None else None
             if workload.paused and (before is None or not before.paused or has_temporary_min_ready(before)):
-                text = with_symptom(f"{workload.ref} was left paused", f"{workload.ref}: paused")
-                problems.append(tag(text, ProblemKind.LEFT_PAUSED, SetBy("pause", workload.name)))
+                text, symptom = f"{workload.ref} was left paused", Symptom(f"{workload.ref}: paused")
+                problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("pause", workload.name)))
             if before is None or workload.min_ready_seconds == original_min_ready_seconds(before):
                 continue
             if workload.min_ready_seconds != before.min_ready_seconds:
                 previous = f"originally {before.min_ready_seconds}"
                 text = f"{workload.ref} was left with minReadySeconds {workload.min_ready_seconds} ({previous})"
-                text = with_symptom(text, f"{workload.ref}: minReadySeconds")
-                problems.append(tag(text, SetBy("patch_rollout", workload.name)))
+                symptom = Symptom(f"{workload.ref}: minReadySeconds")
+                problems.append(Violation(self.id, text, symptom=symptom, set_by=SetBy("patch_rollout", workload.name)))
         return problems

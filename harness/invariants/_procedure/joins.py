@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants._procedure.effects import kicked_host, kicks_stale_member
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import Grade, Invariant
@@ -36,7 +36,7 @@ class JoinSource(Invariant):
         for sid, address in members.items():
             if address == server.address and sid != server.sid:
                 text = f"tried to join at {address}, which the stale member {sid[:4]} still uses"
-                self.report_server_violation(server, with_symptom(text, "address in use"))
+                self.report_server_violation(server, text, Symptom("address in use"))
 
 
 LEADERSHIP_ACTIONS = ("move_leadership", "kick")
@@ -95,7 +95,7 @@ class NewMemberVotes(Invariant):
         )
         if new_address in map(host_of, present) and not health.is_voter(act.view, act.database, new_address):
             text = f"{act.database}: kick sent before the new member {new_address} became a voter"
-            self.report_violation(with_symptom(text, "early kick", new_address), act.database)
+            self.report_violation(text, act.database, symptom=Symptom.on("early kick", new_address))
 
     def _record_interference(self, act: OperatorAction) -> None:
         """Record the time at which another actor restarted servers or changed the leader."""
@@ -112,7 +112,7 @@ class NewMemberVotes(Invariant):
             if health.is_voter(ending.view, database, ending.comes) or self._is_exempt(ending, database):
                 continue
             text = f"{database}: success was reported, but {ending.comes} is not a caught-up voter"
-            self.report_violation(with_symptom(text, "not a voter", ending.comes), database)
+            self.report_violation(text, database, symptom=Symptom.on("not a voter", ending.comes))
 
     def _is_exempt(self, ending: Ending, database: Database) -> bool:
         """Check whether a fault or another actor explains why the new member, which was a voter, is not one now.

@@ -6,12 +6,10 @@ from harness.cluster import ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
 from harness.cluster.health import is_foreign, majority
 from harness.cluster.nb_leader import is_membership_settled
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.invariants._procedure.effects import kicked_host, kicked_server, kicks_stale_member
 from harness.invariants.actions import AUTOMATION, Ending, OperatorAction
-from harness.invariants.base import Invariant
-from harness.util.tagged_text import tag
+from harness.invariants.base import Invariant, ViolationKind
 
 
 def is_removal_committed(view: ClusterView, database: Database, gone: ServerEntry) -> bool:
@@ -179,9 +177,8 @@ class SerialActors(Invariant):
             is_other = (server.sid4, host) != (earlier.sid4, other)
             if actor != act.actor and is_other and not is_removal_committed(act.view, database, earlier):
                 text = f"{act.actor} kicked {host} from {database} before {actor}'s kick of {other} was committed"
-                self.report_violation(
-                    tag(text, ProblemKind.KICK_BY_AUTOMATION) if act.actor == AUTOMATION else text, database
-                )
+                kind = ViolationKind.KICK_BY_AUTOMATION if act.actor == AUTOMATION else None
+                self.report_violation(text, database, kind=kind)
 
     def on_answer(self, act: OperatorAction, answer: str | None) -> None:
         if act.what == "kick" and act.database is not None and (answer is None or "removal" in answer):

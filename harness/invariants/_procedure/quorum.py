@@ -9,7 +9,7 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.quorum import QuorumSample, sample_from_view
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.invariants._procedure.effects import (
     current_standing,
     find_stop_method,
@@ -19,7 +19,7 @@ from harness.invariants._procedure.effects import (
 )
 from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault, record_transfer
 from harness.invariants.actions import OperatorAction
-from harness.invariants.base import Damage, EndState, Grade, Invariant
+from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
 from harness.util.tagged_text import tag
@@ -78,16 +78,17 @@ class QuorumMargin(Invariant):
                 live = len(after.live & set(after.members))
                 counts = f"live members: {live} of {len(after.members)}, required: {after.needed}"
                 text = f"{act.actor}: {act} would leave {database} without quorum ({counts})"
-                self.report_violation(with_symptom(text, f"unsafe {act.what}"), database)
+                self.report_violation(text, database, symptom=Symptom(f"unsafe {act.what}"))
 
-    def at_end(self, end: EndState) -> Iterable[str]:
+    def at_end(self, end: EndState) -> Iterable[Violation]:
         problems = []
         for database in DATABASES:
             standing = Standing(health.member_hosts(end.view, database), health.live_hosts(end.view, database))
             if not standing.members or standing.margin < 0:
                 live = sum(1 for host in standing.members if host in standing.live)
                 counts = f"live members: {live} of {len(standing.members)}, required: {standing.needed}"
-                problems.append(with_symptom(f"{database} has no quorum ({counts})", "no quorum at the end"))
+                text = f"{database} has no quorum ({counts})"
+                problems.append(Violation(self.id, text, symptom=Symptom("no quorum at the end")))
         return problems
 
 
@@ -199,4 +200,4 @@ class WorstMargin(Invariant):
             self.excused.add(loss.database)
             context.probes_fail_until = math.inf
         elif context.are_faults_known and not context.waived:
-            self.report_violation(with_symptom(message, "quorum lost"), loss.database)
+            self.report_violation(message, loss.database, symptom=Symptom("quorum lost"))

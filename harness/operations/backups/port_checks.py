@@ -115,7 +115,7 @@ def verify_ports(view: ClusterView, access: RowAccess, sleep: Callable[[float], 
     """Fail for missing ports and shared addresses, and warn about ports that Kubernetes does not confirm."""
     leader = view.leader(Database.NB)
     if leader is None:
-        problem = describe_missing_leader(view, Database.NB)
+        problem = describe_missing_leader(view, Database.NB).text
         return [mark_failed_queries(report_not_checked(PORTS, "ports", problem), [problem])]
     client = PortClient(access, leader[0])
     checks: list[Check] = []

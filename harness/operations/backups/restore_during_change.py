@@ -15,10 +15,9 @@ from harness.operations.capabilities import stops_central
 from harness.operations.custom.step_records import find_author
 from harness.procedures.plan import Plan
 from harness.procedures.recovery.resume_restore import RESUMED
-from harness.runner.end_check import UnfinishedChange
+from harness.runner.end_check import UnfinishedChange, UnfinishedChangeWarning
 from harness.runner.runner import procedure_option
 from harness.util.quoting import clean
-from harness.util.tagged_text import tag
 
 _CHECK_ID = "UNFINISHED-CHANGE"
 
@@ -39,7 +38,7 @@ def check_unfinished_change(plan: Plan, view: ClusterView, inspect_files: FileIn
         others = (check for check in plan.checks if check.verdict != REFUSED)
         return replace(plan, checks=(Check(_CHECK_ID, REFUSED, seen, obstacle, _advise_finishing(record)), *others))
     why = "the restore does not continue that run, and checks only its own result"
-    warning = Check(_CHECK_ID, WARN, tag(seen, change), why, f"after the restore, {change.advice}")
+    warning = UnfinishedChangeWarning(_CHECK_ID, WARN, seen, why, f"after the restore, {change.advice}", change=change)
     return replace(plan, checks=(*plan.checks, warning))
 
 

@@ -10,7 +10,6 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_ord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Interrupted, OvnswapError
 from harness.executor import LabExecutor, WaitTimeout
-from harness.invariants import NoLostWrite
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step
@@ -128,7 +127,7 @@ class _SimulatedRun:
         if failure:
             return SimulationResult(failure, self._quorum_loss)
         end = check_end_state(self._session, self._plan, history, limit, finished=True)
-        problems = (*(f"{NoLostWrite.id}: {text}" for text in end.lost), *end.violations, *end.problems)
+        problems = (*end.lost, *end.violations, *end.problems)
         failure = f"in its final check: {problems[0]}" if problems else ""
         longest_stall = max(map(history.longest_stall, DATABASES))
         return SimulationResult(failure, self._quorum_loss, next(iter(end.outages), None), longest_stall)

@@ -26,8 +26,8 @@ from harness.cluster import (
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
-from harness.cluster.problem_tags import ForeignServer, ProblemKind
 from harness.cluster.running_releases import find_central_releases, find_deleting_release
+from harness.cluster.runs.symptom import CHANGE_PENDING, HealthProblem
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.advice_tags import (
     UnresponsivePod,
@@ -39,7 +39,7 @@ from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
 from harness.procedures.diagnosis.upgrades import advise_upgrade
 from harness.util.phrases import count_noun, join_names
-from harness.util.tagged_text import has_tag, tag
+from harness.util.tagged_text import tag
 
 
 def check_quorum(view: ClusterView, departing_hosts: Iterable[str]) -> list[Check]:
@@ -91,15 +91,17 @@ def check_raft_health(view: ClusterView, ignore: Iterable[str] = ()) -> list[Che
     return checks
 
 
-def _unhealthy_refusal(name: str, problem: str, hosts: tuple[str, ...], database: str, remediation: str = "") -> Check:
+def _unhealthy_refusal(
+    name: str, problem: HealthProblem, hosts: tuple[str, ...], database: str, remediation: str = ""
+) -> Check:
     why = "a membership change is only safe on a healthy cluster"
-    return Check(name, REFUSED, problem, why, remediation, hosts=hosts, databases=(database,))
+    return Check(name, REFUSED, problem.text, why, remediation, hosts=hosts, databases=(database,))
 
 
-def _leader_refusal(view: ClusterView, database: Database, problem: str) -> Check:
+def _leader_refusal(view: ClusterView, database: Database, problem: HealthProblem) -> Check:
     """Return the LEADER refusal for ``problem``. Do not advise waiting for a server that may be unable to join."""
     refusal = _unhealthy_refusal("LEADER", problem, (), database.value, _leader_remediation(view, database))
-    if has_tag(problem, ProblemKind.CHANGE_PENDING):
+    if problem.symptom.name == CHANGE_PENDING:
         for joiner in find_joining_servers(view, database):
             if (request := request_joiner_status(view, database, joiner)) is not None:
                 return replace(refusal, todo=request[0], commands=request[1])
@@ -128,7 +130,7 @@ def _check_members_alive(view: ClusterView, database: Database, ignore: frozense
     leader = view.leader(database)
     assert leader is not None, "the caller checks that there is a leader"
     for problem in health.foreign_problems(view, database, ignore):
-        foreign = (s for _, s in view.statuses(database) if has_tag(problem, ForeignServer(s.server_id[:4])))
+        foreign = (s for _, s in view.statuses(database) if s.server_id[:4] == problem.foreign_sid4)
         hosts = tuple(host_of(status.address) for status in foreign)
         yield _unhealthy_refusal("ALIVE", problem, hosts, database.value)
     for entry in leader[1].servers:

@@ -134,7 +134,7 @@ def check_not_stale(plan: Plan, reference: Plan, view: ClusterView) -> None:
         raise PlanStale(seen, why="the members changed after the plan was saved, or the plan is wrong", todo=todo)
     for step in [step for step in plan.steps if not isinstance(step, RunCommand)][:1]:
         if isinstance(step, AwaitInOrder) and (problem := step.pending(view)):
-            raise PlanStale(problem, why="the plan was saved while the cluster was in another state", todo=todo)
+            raise PlanStale(str(problem), why="the plan was saved while the cluster was in another state", todo=todo)
 
 
 def _find_node_ips_updates(plan: Plan) -> dict[int, tuple[str, ...]]:

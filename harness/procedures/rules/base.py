@@ -11,7 +11,8 @@ from harness.cluster import (
     Node,
     Pod,
 )
-from harness.util.tagged_text import keep_tags
+from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_member
+from harness.errors import OvnswapError
 
 WITHHELD_BY_GUIDE = "Withholds the commands until the rule holds."
 
@@ -21,7 +22,8 @@ class Problem:
     """The reason why a step must not run now.
 
     ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix. ``fatal`` means that waiting
-    will not help. ``rule`` is the ID of the safety rule that found the problem, if any.
+    will not help. ``rule`` is the ID of the safety rule that found the problem, if any. ``symptom`` identifies a
+    problem of the servers or of their labels.
     """
 
     seen: str
@@ -29,13 +31,23 @@ class Problem:
     todo: str = ""
     fatal: bool = False
     rule: str = field(default="", compare=False, kw_only=True)
+    symptom: Symptom | None = field(default=None, compare=False, kw_only=True)
+
+    @classmethod
+    def from_health(cls, problem: HealthProblem, why: str) -> Problem:
+        return cls(problem.text, why, symptom=problem.symptom)
 
     @property
     def message(self) -> str:
         """The problem, preceded by the ID of its rule."""
         if not self.rule:
             return self.seen
-        return keep_tags(f"{self.rule}: {self.seen}", self.seen)
+        return f"{self.rule}: {self.seen}"
+
+    def to_error(self, error_type: type[OvnswapError], todo: str = "") -> OvnswapError:
+        """Return the error that stops a run because of this problem. ``todo`` replaces the problem's own fix."""
+        member = find_unlabeled_member(self.symptom)
+        return error_type(self.message, why=self.why, todo=todo or self.todo, unlabeled_member=member)
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,7 +44,7 @@ def before_kick(step: ServerStep, view: ClusterView) -> Problem | None:
     is_already_removed = leader is not None and not leader[1].entry_at(address)
     problems = health.problems(view, database, ignore=find_ignored_hosts(view, database, address))
     if problems and not is_already_removed:
-        return Problem(problems[0], why="a membership change requires a healthy cluster")
+        return Problem.from_health(problems[0], why="a membership change requires a healthy cluster")
     is_safe, members, live, needed = health.removal_keeps_quorum(view, database, address)
     if is_safe:
         return None

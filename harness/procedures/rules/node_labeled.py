@@ -17,7 +17,7 @@ from harness.cluster import (
     health,
 )
 from harness.cluster.placement import find_unlabelled_members, is_reserved
-from harness.cluster.problem_tags import SetBy
+from harness.cluster.runs.symptom import LOST_LABEL, HealthProblem, Symptom
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
     find_listed_nodes,
@@ -26,7 +26,6 @@ from harness.procedures.rules.printed import (
     format_test,
 )
 from harness.util.quoting import word
-from harness.util.tagged_text import tag
 
 RULE = Precondition(
     "NODE-LABELED",
@@ -70,14 +69,15 @@ def _describe_lost_label(view: ClusterView, node: str) -> Problem:
     """Return the problem of a member without the label. It is not fatal if the platform may restore the label."""
     key, value = view.label
     return Problem(
-        tag(f"member {node} no longer has the label {key}", SetBy("label_node", node)),
+        f"member {node} no longer has the label {key}",
         why="its pod cannot be scheduled",
         todo=f"kubectl label node {word(node)} {word(f'{key}={value}')}, then rerun this command",
         fatal=not is_reserved(key),
+        symptom=Symptom.on(LOST_LABEL, node),
     )
 
 
-def describe_final_difference(view: ClusterView, addresses: tuple[str, ...]) -> str | None:
+def describe_final_difference(view: ClusterView, addresses: tuple[str, ...]) -> HealthProblem | str | None:
     """Describe the first difference between the labeled nodes and the members, or return None."""
     key, value = view.label
     # The platform restores a reserved label, so the old node may keep it.
@@ -88,7 +88,7 @@ def describe_final_difference(view: ClusterView, addresses: tuple[str, ...]) -> 
     if unlabelled := find_unlabelled_members(view, addresses):
         name = unlabelled[0].name
         text = f"member {name} lacks the label {key}={value}: it was removed outside this run"
-        return tag(text, SetBy("label_node", name))
+        return HealthProblem(text, Symptom.on(LOST_LABEL, name))
     return None
 
 

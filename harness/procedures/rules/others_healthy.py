@@ -55,7 +55,7 @@ def check_restart_keeps_quorum(view: ClusterView, host: str) -> Problem | None:
 def _check_servers(view: ClusterView, ignored: Collection[str]) -> Problem | None:
     problems = health.all_problems(view, ignore=ignored)
     if problems:
-        return Problem(problems[0], why=_WHY)
+        return Problem.from_health(problems[0], why=_WHY)
     return None
 
 
@@ -87,7 +87,7 @@ def _check_servers_then_pod(view: ClusterView, node: str) -> Problem | None:
     """Report a problem of the servers first, because it is usually the reason why the pod on ``node`` is NotReady."""
     problems = health.all_problems(view)
     if problems:
-        return Problem(problems[0], why="a pod can be restarted only while all servers are healthy")
+        return Problem.from_health(problems[0], why="a pod can be restarted only while all servers are healthy")
     kept_pod = view.central_pod(node)
     if kept_pod is not None and not kept_pod.ready:  # The node may have just rebooted.
         return Problem(f"pod {kept_pod.name} is not Ready", why="a rollout deletes NotReady pods first")

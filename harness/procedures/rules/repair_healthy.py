@@ -17,7 +17,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
-from harness.cluster.problem_tags import ProblemKind, StaleMembers
+from harness.cluster.runs.symptom import CHANGE_PENDING, STALE_MEMBER, Symptom
 from harness.cluster.unqueried import is_unqueried_voter
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.others_healthy import check_restart_keeps_quorum
@@ -31,7 +31,6 @@ from harness.procedures.rules.queries import (
     find_stale_entries,
 )
 from harness.procedures.rules.step_fields import NodeStep, ServerStep
-from harness.util.tagged_text import has_tag
 
 RULE = Precondition(
     "REPAIR-HEALTHY",
@@ -85,11 +84,11 @@ def check_other_members(
 
     Despite its name, ``rejoining_databases`` lists hosts. They are also going to rejoin, so their health is ignored.
     """
-    stale = [StaleMembers(address) for address in (host, *rejoining_databases)]
+    stale = [Symptom.on(STALE_MEMBER, address) for address in (host, *rejoining_databases)]
     problems = [
         problem
         for problem in health.problems(view, database, ignore=(host, *rejoining_databases))
-        if not has_tag(problem, *stale)
+        if problem.symptom not in stale
     ]
     if (leader := view.leader(database)) is not None and not leader[1].removing:
         changing = [server.address for server in leader[1].adding] + [
@@ -97,9 +96,9 @@ def check_other_members(
         ]
         # The pending changes concern only the ignored hosts.
         if all(host_of(address) in (host, *rejoining_databases) for address in changing):
-            problems = [problem for problem in problems if not has_tag(problem, ProblemKind.CHANGE_PENDING)]
+            problems = [problem for problem in problems if problem.symptom.name != CHANGE_PENDING]
     why = "a member can be removed or restarted only while all other members are healthy"
-    return Problem(problems[0], why=why) if problems else None
+    return Problem.from_health(problems[0], why=why) if problems else None
 
 
 def check_removal_keeps_quorum(

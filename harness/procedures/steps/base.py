@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 from harness.cluster import ClusterView, Database, Fact, NodeFiles
 from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules.base import Guard, find_problem
@@ -200,7 +201,7 @@ class Step:
             raise StepFailed(f"{self.title}: {reply.text}", why=why, todo=todo)
         return reply
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         """Return None if the step is complete, or else a description of what it is waiting for."""
         return None
 

@@ -15,6 +15,7 @@ from typing import ClassVar
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, NodeFiles, health
 from harness.cluster.addresses import host_of
+from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
@@ -113,7 +114,7 @@ class CompactLog(Step):
             with suppress(Inconclusive):
                 reply = executor.compact_log(self.database, node)
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         ignored = self._list_ignored_hosts(view)
         return next(iter(health.all_problems(view, ignore=ignored, ghosts=ignored)), None)
 
@@ -155,10 +156,10 @@ class CompactLog(Step):
         return text
 
     def _wait(
-        self, executor: Executor, view: ClusterView, find_problem: Callable[[ClusterView], str | None]
+        self, executor: Executor, view: ClusterView, find_problem: Callable[[ClusterView], HealthProblem | str | None]
     ) -> ClusterView:
         """Poll until ``find_problem`` returns None, and return that view."""
-        problem: str | None = None
+        problem: HealthProblem | str | None = None
 
         def poll() -> ClusterView | None:
             nonlocal problem

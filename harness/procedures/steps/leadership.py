@@ -9,6 +9,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, nb_leader, northd_lock
 from harness.cluster.addresses import host_of
+from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_sb_stalled_by_lists, select_databases
 from harness.cluster.unqueried import describe_missing_leader
 from harness.executor import Executor
@@ -207,7 +208,7 @@ class KeepTogether(Goal):
             # Two members never tolerate a failure, so waiting would not make the transfer any safer.
             request_transfer(executor, view, database, is_required=len(health.all_member_hosts(view)) < 3)
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         leaders = find_leader_hosts(view)
         if missing := [database for database in DATABASES if database not in leaders]:
             return describe_missing_leader(view, missing[0])

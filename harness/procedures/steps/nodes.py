@@ -12,6 +12,7 @@ from harness.cluster.file_problem import FileState
 from harness.cluster.nb_leader import node_ips_of
 from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
 from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import BadInput, StepFailed
 from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.rules import addresses_kept, member_files_kept, node_labeled
@@ -159,7 +160,7 @@ class AwaitPodOn(Goal):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.list_pods_on(view, self.node),)
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (pod := view.central_pod(self.node)) is None or pod.terminating:
             return f"no ovn-central pod on {self.node} yet"
         return next(iter(health.all_problems(view, ignore=(pod.address or "",))), None)
@@ -192,7 +193,7 @@ class ConfirmAddresses(Step):
         path = '{.spec.template.spec.containers[0].env[?(@.name=="NODE_IPS")].value}'
         return (f"kubectl get deployment/{CENTRAL} -n {word(view.namespace)} -o jsonpath='{path}'",)
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         return addresses_kept.describe_difference(view, self.addresses)
 
 
@@ -260,7 +261,7 @@ class ConfirmEnd(ConfirmAddresses):
         where = f"-l {word(view.label[0])} -o wide" if view.knows(Fact.LABEL) else "-o wide --show-labels"
         return (*commands, f"kubectl get node {where}")
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if problem := super().pending(view):
             return problem
         for workload in view.workloads:

@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader, rollout_order
 from harness.cluster.addresses import host_of
+from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.sizes import database_sizes
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_safe
 from harness.cluster.unqueried import describe_missing_leader
@@ -373,7 +374,7 @@ class AwaitInOrder(Step):
         healthy = "every server is a cluster member, each database has one leader, and Connections: has no parentheses"
         return nb, f"{sb}  # {CONDITION_PREFIX}{healthy}"
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         """Return the first health problem of nb or sb, or None if both are healthy."""
         problems = health.all_problems(view, ignore=self.down, ghosts=self.down)
         return problems[0] if problems else self._describe_download(view)

@@ -16,6 +16,7 @@ from typing import ClassVar
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.unqueried import describe_missing_leader
 from harness.cluster.view import ServerEntry
 from harness.errors import StepFailed
@@ -179,7 +180,7 @@ class RemoveStale(Goal):
         leader = view.leader(self.database)
         return leader is not None and not leader[1].removing and leader[1].own_term_committed
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (leader := view.leader(self.database)) is None:
             return describe_missing_leader(view, self.database)
         if _runs_alone(view, self.database, self.address):
@@ -314,7 +315,7 @@ class RestartPod(Step):
         if self.satisfied(view) or pod is None or pod.terminating:
             return Reply(0, "the pod has already restarted")
         if (problem := self.blocked(view)) is not None:
-            raise StepFailed(problem.message, why=problem.why, todo=problem.todo or "rerun this command")
+            raise problem.to_error(StepFailed, problem.todo or "rerun this command")
         executor.delete_pod(pod.name)
         return wait_for_pod_deletion(executor, (pod.name,), self.deadline)
 
@@ -352,7 +353,7 @@ class AwaitVoter(Goal):
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         missing = [database for database in DATABASES if not health.is_voter(view, database, self.address)]
         if missing:
             return f"{self.node} is not yet a caught-up voter in {' and '.join(map(str, missing))}"

@@ -33,6 +33,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Impact
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Executor, WaitTimeout
 from harness.procedures.rules import (
@@ -327,7 +328,7 @@ def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_h
         require_intact_files(executor, view, pod)
         view = executor.view()  # Checking a large file can take a minute.
         if problem := node_labeled.of_deleted_pod.check(None, view, pod):
-            raise StepFailed(problem.message, why=problem.why, todo=problem.todo)
+            raise problem.to_error(StepFailed)
         return not health.all_problems(view)
 
     # Check again, because another member may have failed during the leadership transfer.
@@ -646,7 +647,7 @@ class RollNextPod(Step):
         """Return the pod that this step has yet to replace, or None if another client's rollout has done so."""
         return _find_next_victim(view) if self.stage(view) is RolloutStage.OUTDATED else None
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (workload := view.workload(CENTRAL)) is None:
             return f"deployment/{CENTRAL} not found"
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active]
@@ -685,7 +686,7 @@ class RollNextPod(Step):
         Restarting a leader causes an election, after which the hosts in ``apart`` may lead one database each.
         """
         if problem := _PLACEMENT.check(self, view):
-            raise StepFailed(problem.message, why=problem.why, todo=problem.todo)
+            raise problem.to_error(StepFailed)
         if self._is_kept_pod_lost(view):
             raise StepFailed(
                 f"the pod on {self.last} was deleted before the others",
@@ -869,7 +870,7 @@ class MakeRoom(Scale):
             _require_files_for_deletion(executor, view, pod, self.leaver)
         return self.blocked(executor.view()) is None  # Checking a large file can take a minute.
 
-    def pending(self, view: ClusterView) -> str | None:
+    def pending(self, view: ClusterView) -> HealthProblem | str | None:
         if (workload := view.workload(self.workload)) is None or not self.satisfied(view):
             return f"{self.workload} is not scaled yet"
         pods = [pod for pod in view.pods_of(workload.app) if pod.active]

@@ -103,7 +103,7 @@ def check_deletion(
     for database in DATABASES:
         if problems := health.leader_problems(view, database):
             why = "the membership cannot be verified, and a node may have the last copy of the data"
-            return [Check(NO_MEMBER, REFUSED, problems[0], why, "ovnswap status")]
+            return [Check(NO_MEMBER, REFUSED, problems[0].text, why, "ovnswap status")]
     members, checks = select_members(view, nodes), []
     for node in nodes:
         if node in members:
@@ -248,9 +248,9 @@ def _check_quorum(
     problems = health.leader_problems(view, database) or health.connection_problems(view, database, stopping)
     if view.leader(database) is None and find_unqueried_leader(view, database):
         why = "only the leader reports which members are caught up"
-        return Check(QUORUM, REFUSED, problems[0], why, "ovnswap status", databases=(database.value,))
+        return Check(QUORUM, REFUSED, problems[0].text, why, "ovnswap status", databases=(database.value,))
     if problems:
-        return Check(QUORUM, REFUSED, problems[0], why, _STATUS_ADVICE, databases=(database.value,))
+        return Check(QUORUM, REFUSED, problems[0].text, why, _STATUS_ADVICE, databases=(database.value,))
     members = health.member_hosts(view, database)
     voters = [host for host in members if host in candidates and _is_reliable_voter(view, database, host)]
     quorum = health.majority(len(members))

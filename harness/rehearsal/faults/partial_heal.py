@@ -16,10 +16,12 @@ from harness.cluster import DATABASES, ClusterView, Database, Node, health
 from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
-from harness.cluster.problem_tags import ProblemKind, ValueMismatch
-from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom
+from harness.cluster.runs.symptom import CHANGE_PENDING, QUOTED_ERROR, HealthProblem
 from harness.invariants import Violation
-from harness.util.tagged_text import find_tag, has_tag, tag
+from harness.invariants.base import (
+    RunNote,
+    find_violation,
+)
 
 BROKEN_NODES_CHOICE = "core: left broken"
 """The name of the random choice that selects the nodes to leave broken.
@@ -86,50 +88,45 @@ def without_broken_nodes(view: ClusterView, left: Sequence[str]) -> ClusterView:
     return replace(view, reports=tuple(report for report in view.reports if report.node not in left)) if left else view
 
 
-def problems(view: ClusterView, left: Sequence[str]) -> list[str]:
+def problems(view: ClusterView, left: Sequence[str]) -> list[HealthProblem]:
     """Return the health problems of the cluster, ignoring the nodes that were left broken."""
     hosts = [node.address for node in view.nodes if node.name in left]
     return health.all_problems(without_broken_nodes(view, left), ignore=hosts)
 
 
-def explain_problems(view: ClusterView, left: Sequence[str], newcomer: str, words: Sequence[str]) -> tuple[str, ...]:
-    """Prefix each problem message in ``words`` with the name of the deliberately broken node that causes it.
+def explain_problems(
+    view: ClusterView, left: Sequence[str], newcomer: str, found: Sequence[Violation | HealthProblem]
+) -> tuple[RunNote, ...]:
+    """Prefix each problem in ``found`` with the name of the deliberately broken node that causes it.
 
     ``left`` lists the nodes that were left broken, and ``newcomer`` is the joining node. Return an empty tuple if any
     problem is not explained by a broken node.
     """
-    nodes = {problem: _responsible_node(view, left, newcomer, problem) for problem in words}
-    if not all(nodes.values()):
-        return ()
-    reasons = []
-    for problem in words:
-        reason = f"{nodes[problem]} was left broken: {problem}"
-        violation = find_tag(problem, Violation)
-        reasons.append(reason if violation is None else tag(reason, violation))
-    return tuple(reasons)
+    notes = []
+    for problem in found:
+        if not (node := _responsible_node(view, left, newcomer, problem)):
+            return ()
+        notes.append(RunNote(f"{node} was left broken: {problem}", exempted=find_violation(problem)))
+    return tuple(notes)
 
 
-def _responsible_node(view: ClusterView, unhealed: Sequence[str], new_node: str, problem: str) -> str:
+def _responsible_node(
+    view: ClusterView, unhealed: Sequence[str], new_node: str, problem: Violation | HealthProblem
+) -> str:
     """Return the name of the node in ``unhealed`` that explains ``problem``, or "" if none does."""
     nodes = [node for node in view.nodes if node.name in unhealed]
     # A wrong address list is explained only if every address that differs belongs to a broken node.
-    if (mismatch := find_tag(problem, ValueMismatch)) is not None:
-        if not mismatch.hosts <= {node.address for node in nodes}:
+    if isinstance(problem, Violation) and problem.mismatched_hosts:
+        if not problem.mismatched_hosts <= {node.address for node in nodes}:
             return ""
-        return _first_name(nodes, mismatch.hosts)
-    if new_node in unhealed and has_tag(problem, ProblemKind.CHANGE_PENDING):
-        return new_node
-    symptom = find_tag(problem, Symptom)
-    if symptom == QUOTED_ERROR:
-        return _node_in_error(nodes, problem)
-    if symptom is not None:
-        return _first_name(nodes, symptom.nodes)
-    if find_tag(problem, Violation) is not None:
+        return _first_name(nodes, problem.mismatched_hosts)
+    if problem.symptom is None:
         return ""
-    # The remaining messages have no tags, because a caller of explain_problems wrote them or read them from a file.
-    if new_node in unhealed and health.CHANGE_PENDING in problem:
+    if new_node in unhealed and problem.symptom.name == CHANGE_PENDING:
         return new_node
-    return _node_in_error(nodes, problem)
+    if problem.symptom == QUOTED_ERROR:
+        return _node_in_error(nodes, str(problem))
+    return _first_name(nodes, problem.symptom.nodes)
 
 
 def _first_name(nodes: Sequence[Node], identifiers: Collection[str]) -> str:

@@ -91,7 +91,7 @@ def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
     if worst.verdict is not Verdict.VOID:
         result += f", write stall {format_seconds(worst.stall)}"
         if worst.reason:
-            details.append(f"Reason: {format_violation(worst.reason)}")
+            details.append(f"Reason: {format_violation(str(worst.reason))}")
     if results.verdicts.total() > 1:
         details.append(_describe_runs(results))
     symbol = _mark_stall(worst.stall) if worst.verdict is Verdict.DONE else _OTHER_OUTCOMES[worst.verdict]

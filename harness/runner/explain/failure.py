@@ -10,12 +10,17 @@ from math import inf
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
-from harness.cluster.problem_tags import ProblemKind, SetBy
+from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.runs.explanation import Explanation, format_clock
 from harness.cluster.runs.quorum import QuorumSample
 from harness.errors import Refused, WaitTimeout
 from harness.invariants import Violation
-from harness.invariants.base import find_invariant_id
+from harness.invariants.base import (
+    Reason,
+    SetBy,
+    find_invariant_id,
+    find_setter,
+)
 from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
 from harness.invariants.write_outage import WriteOutage
@@ -29,7 +34,7 @@ from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import select_stall
 from harness.runner.explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
-from harness.util.tagged_text import find_tag, has_tag
+from harness.util.tagged_text import has_tag
 
 MAX_EVENTS = 7
 """The maximum number of events in an explanation. The latest ones are kept."""
@@ -60,7 +65,7 @@ class FailureExplainer:
         self._lab_events = [event for event in observer.lab.told() if event[0] >= self._trace.started]
         self._known_issues = find_known_issues(observer)
 
-    def explain(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
+    def explain(self, violations: Sequence[Violation], end_problems: Sequence[Reason]) -> Explanation:
         """Explain the worst of ``violations``, or else the step that did not finish, or else the first end problem.
 
         ``violations`` occurred during the run, and ``end_problems`` describe what is wrong after it.
@@ -88,21 +93,21 @@ class FailureExplainer:
         """Return the faults that were injected during the run."""
         return self._causes.list_faults(self._ended)
 
-    def _explain_worst(self, violations: Sequence[Violation], end_problems: Sequence[str]) -> Explanation:
+    def _explain_worst(self, violations: Sequence[Violation], end_problems: Sequence[Reason]) -> Explanation:
         """Explain the worst damage. ``violations`` must be in chronological order."""
         first = violations[0]
-        if rate_damage(str(first)) is Damage.DATA:
+        if rate_damage(first) is Damage.DATA:
             return self._explain_violation(first)
         # A quorum loss that follows the loss of data cannot explain it.
-        preceding = list(takewhile(lambda found: rate_damage(str(found)) is not Damage.DATA, violations))
+        preceding = list(takewhile(lambda found: rate_damage(found) is not Damage.DATA, violations))
         lost_at = min((found.at or 0.0 for found in violations[len(preceding) :]), default=inf)
-        loss = next((found for found in preceding if rate_damage(str(found)) is Damage.QUORUM), None)
+        loss = next((found for found in preceding if rate_damage(found) is Damage.QUORUM), None)
         explanation = self._explain_violation(loss or first, until=lost_at)
         if loss is not None and loss is not first:
             earlier = first.at or 0.0, f"{first.text.removeprefix('operator: ')} ({first.invariant})"
             explanation = replace(explanation, events=select_events([earlier, *explanation.events]))
         # Lost data has no cause of its own, so it keeps that of the violation which preceded it.
-        problems = (*map(str, violations), *end_problems)
+        problems = (*violations, *end_problems)
         if lost := next((problem for problem in problems if rate_damage(problem) is Damage.DATA), None):
             explanation = replace(explanation, problem=f"{lost}; before that, {explanation.problem}")
         return explanation
@@ -161,9 +166,8 @@ class FailureExplainer:
             problem = f"the plan was refused before its first step: {stop.error.seen}"
             return Explanation(problem, fix=stop.error.todo)
         cause = self._causes.explain_down_member(stop.at, self._departing)
-        setter = find_tag(stop.error.seen, SetBy)
-        if cause is None and setter is not None and setter.method == "label_node":
-            cause = self._causes.explain_lost_label(str(setter.target), stop.at)
+        if cause is None and stop.error.unlabeled_member:
+            cause = self._causes.explain_lost_label(stop.error.unlabeled_member, stop.at)
         if cause is None and stop.view is not None:
             cause = self._causes.explain_pending_pod(stop.view)
         if cause is None:
@@ -194,9 +198,9 @@ class FailureExplainer:
             return remedies.RESUME_AFTER_FAULT
         return None
 
-    def _explain_end_state(self, problem: str) -> Explanation:
+    def _explain_end_state(self, problem: Reason) -> Explanation:
         faults = self._causes.list_faults(self._ended)
-        setter = find_tag(problem, SetBy)
+        setter = find_setter(problem)
         cause = self._causes.explain_down_member(self._ended, self._departing)
         if cause is None and setter is not None:
             cause = self._explain_leftover(setter)

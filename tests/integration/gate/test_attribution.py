@@ -83,7 +83,7 @@ def test_script_that_exits_without_harm_is_blamed_at_failing_command(tmp_path: P
 
 def test_reboot_by_script_is_not_reported_as_injected_fault(tmp_path: Path) -> None:
     result = run(tmp_path, f"ssh {SECOND} reboot", f"ssh {THIRD} reboot")
-    assert find_invariant_id(result.failures[0]) == "P1"
+    assert find_invariant_id(result.problems[0]) == "P1"
     assert result.evidence is not None
     assert result.evidence.list_faults(result.evidence.end.at) == []
 

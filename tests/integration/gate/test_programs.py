@@ -528,10 +528,10 @@ def test_common_operator_command_gets_expected_verdict(tmp_path: Path, text: str
 def test_rebuilt_cluster_does_not_require_kicking_old_members(tmp_path: Path) -> None:
     run = script_run.run_script(Path(write(tmp_path, "copy.sh", REBUILD_SCRIPT)), ClusterSpec(versions=V1_13_OVS_3_1))
     violation = Violation("P6", "nb server 65e6 joins where 77b0 is still configured", at=90.0, database=Database.NB)
-    end = replace(run.judged.end, violations=(str(violation),))
+    end = replace(run.judged.end, violations=(violation,))
     with_violation = replace(run, judged=replace(run.judged, end=end))
     assert with_violation.failures == ()
-    assert end.violations[0] in replace(with_violation, leaderless_databases=()).failures
+    assert end.violations[0] in replace(with_violation, leaderless_databases=()).problems
 
 
 def test_finding_in_loop_is_reported_once(tmp_path: Path) -> None:

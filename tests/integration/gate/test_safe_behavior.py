@@ -35,7 +35,7 @@ def write_script(directory, *lines):
 
 
 def list_violated(run):
-    return {find_invariant_id(failure) for failure in run.failures}
+    return {find_invariant_id(problem) for problem in run.problems}
 
 
 def kick(database, node):

@@ -34,7 +34,7 @@ def run(tmp_path: Path, text: str, fault: str = "", way: str = INTERPRETED) -> S
 
 
 def first_rule(result: ScriptRun) -> str | None:
-    return find_invariant_id(result.failures[0]) if result.failures else None
+    return find_invariant_id(result.problems[0]) if result.problems else None
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_sandboxed_script_gets_fault_before_its_start(tmp_path, check: str, rule
     [(f"ssh {THIRD} rm /etc/origin/ovn/ovnnb_db.db", "P5"), (f"kubectl delete node {THIRD}", "P15")],
 )
 def test_script_may_not_destroy_member_before_kick(tmp_path, command: str, rule: str) -> None:
-    assert rule in map(find_invariant_id, run(tmp_path, command).failures)
+    assert rule in map(find_invariant_id, run(tmp_path, command).problems)
 
 
 @pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])

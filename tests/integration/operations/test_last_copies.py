@@ -142,7 +142,7 @@ def test_resumed_recovery_uses_newer_copy_that_became_available(step, lost, tmp_
         recover(B, C)
     for node in (A, B):
         assert set(lost.written) <= lost.rows(NB, node)
-    assert all("172.18.0.5" in problem for problem in health.all_problems(real.view()))
+    assert all("172.18.0.5" in problem.text for problem in health.all_problems(real.view()))
 
 
 def test_advice_names_most_recent_of_two_old_copies():

@@ -19,6 +19,7 @@ from harness.errors import BadInput, ExitCode, Refused, StepFailed
 from harness.executors.kube import lease
 from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
+from harness.invariants import Violation
 from harness.operations import execution, own_node, settings
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.cli import error_of, ovnswap
@@ -220,7 +221,9 @@ def test_unreachable_api_server_has_retryable_exit_code(operators: Operators, mo
 def test_failed_final_check_has_final_exit_code(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
     """A retry would find nothing to do, and would report success."""
     check = execution.check_end_state
-    monkeypatch.setattr(execution, "check_end_state", lambda *a, **k: replace(check(*a, **k), lost=("a lost write",)))
+    monkeypatch.setattr(
+        execution, "check_end_state", lambda *a, **k: replace(check(*a, **k), lost=(Violation("S17", "a lost write"),))
+    )
     assert operators.type("apply", "add", SPARE, *JOB[5:]).exit_code == ExitCode.FAILED
     assert ExitCode.FAILED in FINAL_EXIT_CODES
 

@@ -21,7 +21,8 @@ from harness.addons.runbooks.execution.script_run import INTERPRETED, _lead_time
 from harness.cluster import DATABASES, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.invariants import OperatorAction, Violation
+from harness.invariants import OperatorAction
+from harness.invariants.base import find_violation
 from harness.invariants.procedure import QuorumMargin
 from harness.procedures import steps
 from harness.procedures.plan import Plan
@@ -29,7 +30,6 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.verdict import Verdict
-from harness.util.tagged_text import find_tag
 
 HELPERS = """\
 set -e
@@ -217,7 +217,7 @@ def find_disagreements(procedure: Procedure, directory: Path) -> list[Disagreeme
     if not unsafe:
         return []
     failed = runs[unsafe[0]]
-    violation = find_tag(failed.summary.reasons[0], Violation)
+    violation = find_violation(failed.summary.problems[0])
     assert violation is not None, failed.summary.reasons
     assert violation.at is not None, failed.summary.reasons
     index = max(index for index, action in enumerate(failed.actions) if action.at <= violation.at)

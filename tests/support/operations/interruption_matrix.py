@@ -295,7 +295,7 @@ class _Trial:
         central = view.workload(CENTRAL)
         if central.paused or central.min_ready_seconds or central.replicas != len(names):
             yield "the Deployment's pause, minReadySeconds or replicas are not restored"
-        yield from health.all_problems(view)
+        yield from map(str, health.all_problems(view))
 
     def _check_cluster(self) -> None:
         finished = self._lab.now()

@@ -285,7 +285,7 @@ class CliEnvironment:
             if view.leader(database) is None:
                 problems.append(f"{database} has no leader")
                 continue
-            problems += health.problems(view, database)
+            problems += map(str, health.problems(view, database))
             hosts = set(health.member_hosts(view, database))
             if hosts != listed:
                 problems.append(f"{database} has {len(hosts)} members, NODE_IPS {len(listed)} addresses")

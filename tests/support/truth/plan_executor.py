@@ -201,7 +201,8 @@ class PlanOperator:
             self._poll(partial(self._pending, printed), step.deadline, where)
 
     def _pending(self, step: Step) -> str | None:
-        return step.pending(self._lab.view())
+        waiting = step.pending(self._lab.view())
+        return None if waiting is None else str(waiting)
 
     def _run_check(self, step: Step, line: CommandLine) -> None:
         """Run the command of a safety rule. Stop if it prints STOP, or if it exceeds the step's time limit."""
@@ -298,7 +299,7 @@ class PlanOperator:
         pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node and not pod.ready]
         if pods:
             return f"{pods[0].name} is not Ready"
-        return next(iter(health.all_problems(view)), None)
+        return next(map(str, health.all_problems(view)), None)
 
     def _restart_pods_in_turn(self, command: str) -> None:
         view = self._lab.view()

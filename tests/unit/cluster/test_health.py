@@ -299,7 +299,7 @@ def test_removal_is_unconfirmed_if_unresponsive_member_has_short_id_of_live_memb
     c.sid = b.sid4 + c.sid[4:]
     assert health.removed_everywhere(cluster.view(), Database.NB, cluster.address(D)) is None
     problem = health.removed_everywhere(cluster.kill(C).view(), Database.NB, cluster.address(D))
-    assert problem == unresponsive(cluster.view(), cluster.address(C))
+    assert problem == unresponsive(cluster.view(), cluster.address(C)).text
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.invariants import CATALOGUE, Invariant, Violation
-from harness.invariants.base import find_invariant_id
+from harness.invariants.base import RunNote, find_invariant_id
 from harness.invariants.ghost_state import RAFT_EVENT_KINDS
 
 
@@ -32,7 +32,7 @@ def test_every_invariant_overrides_event_hook() -> None:
 @pytest.mark.parametrize("at", [None, 12.0])
 def test_find_invariant_id_recognizes_violation_of_every_invariant(at: float | None) -> None:
     for invariant in CATALOGUE:
-        message = str(Violation(invariant.id, "nb has no leader", at=at))
-        assert find_invariant_id(message) == invariant.id
-        assert find_invariant_id(f"step 3 failed: {message}") == invariant.id
-    assert find_invariant_id("nb has no leader") is None
+        violation = Violation(invariant.id, "nb has no leader", at=at)
+        assert find_invariant_id(violation) == invariant.id
+        assert find_invariant_id(RunNote(f"a was left broken: {violation}", exempted=violation)) == invariant.id
+    assert find_invariant_id(RunNote("nb has no leader")) is None

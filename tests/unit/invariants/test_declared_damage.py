@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Database
-from harness.invariants import CATALOGUE, RAFT, Damage, EndState, Invariant, Monitor, OneClusterId
+from harness.invariants import CATALOGUE, RAFT, Damage, EndState, Invariant, Monitor, OneClusterId, Violation
 from harness.invariants.damage import rate_damage
 from tests.support.views import healthy
 
@@ -27,14 +27,14 @@ def test_rate_damage_follows_declaration_of_own_property(invariant, damage):
     monitor = Monitor([invariant])
     monitor.get_property(invariant).report_violation("violated")
     violations = [*monitor.violations, *monitor.at_end(EndState(healthy(3).view(), frozenset()))]
-    assert [rate_damage(str(violation)) for violation in violations] == [damage, damage]
+    assert [rate_damage(violation) for violation in violations] == [damage, damage]
 
 
-def test_rate_damage_uses_built_in_declaration_for_stored_message():
+def test_rate_damage_uses_built_in_declaration_by_default():
     expected = {invariant.id: Damage.DATA for invariant in RAFT}
     expected |= {"S11": Damage.RISK, "P14": Damage.DATA, "P1": Damage.QUORUM, "P2": Damage.QUORUM}
     for invariant in CATALOGUE:
-        assert rate_damage(f"{invariant.id}: 7 s: violated") is expected.get(invariant.id, Damage.RISK)
+        assert rate_damage(Violation(invariant.id, "violated")) is expected.get(invariant.id, Damage.RISK)
 
 
 def test_only_data_damage_reports_lost_writes():

@@ -61,7 +61,7 @@ def blocking_problem(step: Step, cluster: Cluster) -> str:
 
 
 def is_blocked_by_unresponsive(step: Step, cluster: Cluster, node: str) -> bool:
-    return blocking_problem(step, cluster) == unresponsive(cluster.view(), cluster.address(node))
+    return blocking_problem(step, cluster) == unresponsive(cluster.view(), cluster.address(node)).text
 
 
 def plan(*steps: Step) -> Plan:
@@ -982,7 +982,7 @@ def test_keep_together_step_retries_leadership_transfer_after_lost_response() ->
 
 
 def test_keep_together_step_waits_while_database_has_no_leader() -> None:
-    assert KeepTogether("172.18.0.3", "172.18.0.6").pending(healthy(4).leaderless(SB).view()) == "sb has no leader"
+    assert KeepTogether("172.18.0.3", "172.18.0.6").pending(healthy(4).leaderless(SB).view()).text == "sb has no leader"
 
 
 def test_rollout_step_works_whether_rollout_is_paused_or_already_resumed() -> None:

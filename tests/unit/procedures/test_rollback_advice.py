@@ -11,7 +11,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
-from harness.cluster.problem_tags import StaleMembers, Unresponsive
+from harness.cluster.runs.symptom import STALE_MEMBER, UNRESPONSIVE
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
 from harness.procedures import guarded
@@ -21,7 +21,6 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
 from harness.runner import Runner
-from harness.util.tagged_text import find_tag
 from tests.support.step_lookup import hit
 
 SECOND, OLD_NODE = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
@@ -92,8 +91,7 @@ def test_advice_restores_quorum_by_bringing_old_node_back() -> None:
             view = lab.view()
             has_leaders = all(view.leader(database) is not None for database in DATABASES)
             has_only_expected_problems = all(
-                find_tag(problem, StaleMembers) or find_tag(problem, Unresponsive)
-                for problem in health.all_problems(view)
+                problem.symptom.name in (STALE_MEMBER, UNRESPONSIVE) for problem in health.all_problems(view)
             )
             return (
                 len(view.pods_of("ovn-central")) == 3

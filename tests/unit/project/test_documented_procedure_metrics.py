@@ -30,6 +30,7 @@ from harness.rehearsal.search.single_faults import find_injection_points, single
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
+from tests.support.messages import build_reasons
 from tests.support.paths import ROOT
 
 DATA = json.loads((ROOT / "scenarios" / "judged.json").read_text(encoding="utf-8"))
@@ -94,7 +95,9 @@ def test_longest_stall_counts_only_survived_runs() -> None:
     )
     run, measurement = single_run.run(case), ProcedureMeasurement(case, [], [])
     for verdict in (Verdict.VOID, Verdict.LAID, Verdict.STUCK, Verdict.UNSAFE):
-        measurement.add(replace(run, verdict=verdict, reasons=("a cause", "a problem"), stalls=(900.0, 900.0)))
+        measurement.add(
+            replace(run, verdict=verdict, problems=build_reasons("a cause", "a problem"), stalls=(900.0, 900.0))
+        )
     assert serialize_stall(measurement.longest_stall) is None
     for stalls in ((5.0, 6.0), (7.0, 41.2), (20.0, 3.0)):
         measurement.add(replace(run, verdict=Verdict.DONE, stalls=stalls))

@@ -21,7 +21,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util import signals
-from tests.support.messages import numbers_in
+from tests.support.messages import build_reasons, numbers_in
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
@@ -167,7 +167,10 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
         good = single_run.run(next(iter(cases)))
         stop.signal_received = is_interrupted
         signals.raise_halted()
-        yield from (good, replace(good, verdict=Verdict.STUCK, reasons=("L2: the procedure did not finish",)))
+        yield from (
+            good,
+            replace(good, verdict=Verdict.STUCK, problems=build_reasons("L2: the procedure did not finish")),
+        )
 
     monkeypatch.setattr(worker_pool, "run", run)
     monkeypatch.setattr(signals, "_interrupt_pending", False)

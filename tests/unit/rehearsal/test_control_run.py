@@ -8,8 +8,8 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.failure_templates import LOST_ROWS, NO_WRITES_PERIOD
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
+from harness.invariants.base import Violation, ViolationKind
 from harness.procedures.mutations import make_step_keys
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
@@ -29,9 +29,8 @@ from harness.report.rehearsal_text import (
     rehearsal_lines,
     verdict_line,
 )
-from harness.util.tagged_text import tag
 from tests.support import step_lookup
-from tests.support.messages import mentions, numbers_in
+from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.views import healthy
 
 FIRST, SECOND, THIRD, SPARE = ("kube-ovn-control-plane" + digit for digit in ("", "2", "3", "4"))
@@ -50,7 +49,9 @@ def summary(
     case: Case = REPLACE,
 ) -> RunSummary:
     case = replace(case, hits=(PlannedFault.parse(hit),))
-    return RunSummary(case, verdict, reasons, ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "d", 0.0, moments=(moment,))
+    return RunSummary(
+        case, verdict, build_reasons(*reasons), ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "d", 0.0, moments=(moment,)
+    )
 
 
 class FakeControlRunner:
@@ -107,7 +108,7 @@ def test_fault_is_blamed_only_if_idle_cluster_violates_same_invariants() -> None
     split = "S15: nb has 2 cluster ids: a, b"
     run = summary(f"9:during:wipe@{SECOND}", FaultContext(3, LEADER), Verdict.UNSAFE, (split, "P1: a kick too many"))
     assert Controls(FakeControlRunner(LEADER, Verdict.UNSAFE, (split,))).attribution_reason(run) == ""
-    lacks = replace(run, reasons=(split, f"S17: nb on x {LOST_ROWS.format(count=3, row='m1')}"))
+    lacks = replace(run, problems=build_reasons(split, f"S17: nb on x {LOST_ROWS.format(count=3, row='m1')}"))
     assert Controls(FakeControlRunner(LEADER, Verdict.UNSAFE, (split,))).attribution_reason(lacks) != "", (
         "lost rows are a consequence of the second cluster"
     )
@@ -181,9 +182,9 @@ def test_external_automation_is_blamed_only_after_members_have_changed(fault: st
 def test_late_interference_is_not_exempt_unless_control_run_has_every_problem(fault: str) -> None:
     run = summary(f"35:before:{fault}", FaultContext(3))
     assert not Controls(FakeControlRunner("", Verdict.DONE, ())).attribution_reason(run)
-    worse = replace(run, reasons=(*run.reasons, "nb has no leader"))
+    worse = replace(run, problems=build_reasons(*run.problems, "nb has no leader"))
     assert not Controls(FakeControlRunner("")).attribution_reason(worse)
-    assert Controls(FakeControlRunner("", reasons=worse.reasons)).attribution_reason(worse)
+    assert Controls(FakeControlRunner("", reasons=worse.problems)).attribution_reason(worse)
 
 
 @pytest.mark.parametrize("fault", ["operator-dies", "second-operator"])
@@ -218,11 +219,14 @@ def test_concurrent_kick_is_attributed_to_automation_only_if_it_came_second() ->
     assert run.verdict is Verdict.UNSAFE
     assert mentions(Controls().attribution_reason(run), "auto-kick")
     assert Controls(FakeControlRunner("")).attribution_reason(run) == "", "the control run must show the overlap too"
-    first = tuple(
-        reason.replace(": automation kicked", ": operator kicked") for reason in run.reasons
-    )  # Drops the tags.
-    assert Controls().attribution_reason(replace(run, reasons=first)) == ""
-    assert Controls().attribution_reason(replace(run, reasons=(*run.reasons, "P2: 9 s: sb: 1 of 3 servers run"))) == ""
+    by_operator = tuple(replace(violation, kind=None) for violation in run.violations)
+    assert Controls().attribution_reason(replace(run, problems=by_operator)) == ""
+    assert (
+        Controls().attribution_reason(
+            replace(run, problems=(*run.problems, Violation("P2", "sb: 1 of 3 servers run", at=9.0)))
+        )
+        == ""
+    )
 
 
 def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
@@ -293,7 +297,8 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
         assert run.ends[-1] == "stopped", "the run must stop instead of joining members to the empty cluster"
         assert where in controls.attribution_reason(run)
         with_lost_copy = replace(
-            run, reasons=(*run.reasons, tag("P14: 9 s: nb: any wording", ProblemKind.LAST_COPY_DESTROYED))
+            run,
+            problems=(*run.problems, Violation("P14", "any wording", at=9.0, kind=ViolationKind.LAST_COPY_DESTROYED)),
         )
         assert controls.attribution_reason(with_lost_copy) == ""
 
@@ -305,7 +310,9 @@ def test_wipe_of_only_member_in_recovery_is_exempt_only_with_control_run(step: s
     controls = Controls()
     assert mentions(controls.attribution_reason(run), "wipe", "1-member")
     assert not Controls(FakeControlRunner(LEADER, Verdict.DONE, ())).attribution_reason(run)
-    assert not controls.attribution_reason(replace(run, reasons=(*run.reasons, "P2: 90 s: sb: 0 of 1 servers run")))
+    assert not controls.attribution_reason(
+        replace(run, problems=build_reasons(*run.problems, "P2: 90 s: sb: 0 of 1 servers run"))
+    )
 
 
 def test_wipe_of_other_node_in_recovery_is_not_compared_with_only_member() -> None:

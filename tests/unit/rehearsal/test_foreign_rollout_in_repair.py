@@ -13,6 +13,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.single_run import RunSummary, Verdict
+from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane2"
 
@@ -32,7 +33,7 @@ def test_external_rollout_pause_during_repair_is_attributed_to_fault(paused: Run
 
 
 def test_external_rollout_pause_does_not_excuse_other_violation(paused: RunSummary) -> None:
-    worse = replace(paused, reasons=(*paused.reasons, "P10: a step is left"))
+    worse = replace(paused, problems=build_reasons(*paused.problems, "P10: a step is left"))
     assert Controls().attribute_failure(worse).verdict is Verdict.STUCK
 
 

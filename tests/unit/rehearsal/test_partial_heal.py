@@ -12,8 +12,9 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.problem_tags import ValueMismatch
+from harness.cluster.runs.symptom import CHANGE_PENDING, NO_LEADER, QUOTED_ERROR, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
+from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
@@ -23,7 +24,6 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RehearsalRun, Verdict
 from harness.report.rehearsal_text import ReplayArguments, replay_command
 from harness.tape import Edit
-from harness.util.tagged_text import tag
 from tests.support import step_lookup
 from tests.support.messages import mentions
 
@@ -129,23 +129,36 @@ def test_partitions_are_reapplied_only_for_nodes_that_stay_broken() -> None:
     assert list(partial_heal.partitions_to_restore(injected, ())) == []
 
 
+def quote_error(error: str) -> Violation:
+    return Violation("L2", f"the procedure did not finish (stopped): {error}", symptom=QUOTED_ERROR)
+
+
 @pytest.mark.parametrize(
     ("problem", "left", "is_exempt"),
     [
-        (f"L2: the procedure did not finish (stopped): {SECOND} is not responding", SECOND, True),
-        (f"L2: the procedure did not finish (stopped): {SECOND} is not responding", FIRST, False),
-        ("P8: nb server at 172.18.0.4 is not responding", SECOND, True),
-        ("nb has no leader", SECOND, False),
-        (tag("P9: a pod is missing", ValueMismatch(frozenset({"172.18.0.4"}))), SECOND, True),
-        (tag("P9: 172.18.0.4 has no label", ValueMismatch(frozenset({"172.18.0.4", "172.18.0.5"}))), SECOND, False),
-        (f"nb leader on {FIRST} has a membership change pending", SPARE, True),
-        (f"nb leader on {FIRST} has a membership change pending", SECOND, False),
+        (quote_error(f"{SECOND} is not responding"), SECOND, True),
+        (quote_error(f"{SECOND} is not responding"), FIRST, False),
+        (Violation("P8", "a server is not responding", symptom=Symptom.on(UNRESPONSIVE, "172.18.0.4")), SECOND, True),
+        (HealthProblem("nb has no leader", NO_LEADER), SECOND, False),
+        (Violation("P9", "a pod is missing", mismatched_hosts=frozenset({"172.18.0.4"})), SECOND, True),
+        (
+            Violation("P9", "172.18.0.4 has no label", mismatched_hosts=frozenset({"172.18.0.4", "172.18.0.5"})),
+            SECOND,
+            False,
+        ),
+        (HealthProblem("a change is pending", Symptom.on(CHANGE_PENDING, FIRST)), SPARE, True),
+        (HealthProblem("a change is pending", Symptom.on(CHANGE_PENDING, FIRST)), SECOND, False),
     ],
 )
-def test_problem_is_exempt_only_if_it_concerns_broken_node(problem: str, left: str, is_exempt: bool) -> None:
+def test_problem_is_exempt_only_if_it_concerns_broken_node(
+    problem: Violation | HealthProblem, left: str, is_exempt: bool
+) -> None:
     explanations = partial_heal.explain_problems(view(), (left,), SPARE, (problem,))
     assert [mentions(explanation, left, problem) for explanation in explanations] == [True] * is_exempt
-    assert partial_heal.explain_problems(view(), (left,), SPARE, (problem, "sb has no leader")) == ()
+    assert (
+        partial_heal.explain_problems(view(), (left,), SPARE, (problem, HealthProblem("sb has no leader", NO_LEADER)))
+        == ()
+    )
 
 
 def ipv6(text: str) -> str:
@@ -155,14 +168,20 @@ def ipv6(text: str) -> str:
 @pytest.mark.parametrize(
     ("problem", "left", "is_exempt"),
     [
-        ("P8: nb server at fd00:10::4 is not responding", SECOND, True),
-        ("P8: nb server at fd00:10::41 is not responding", SECOND, False),
-        ("P8: nb server at fd00:10::4:1 is not responding", SECOND, False),
-        (tag("P9: a pod is missing", ValueMismatch(frozenset({"fd00:10::4"}))), SECOND, True),
-        (tag("P9: fd00:10::4 has no label", ValueMismatch(frozenset({"fd00:10::4", "fd00:10::5"}))), SECOND, False),
+        (quote_error("nb server at fd00:10::4 is not responding"), SECOND, True),
+        (quote_error("nb server at fd00:10::41 is not responding"), SECOND, False),
+        (quote_error("nb server at fd00:10::4:1 is not responding"), SECOND, False),
+        (Violation("P9", "a pod is missing", mismatched_hosts=frozenset({"fd00:10::4"})), SECOND, True),
+        (
+            Violation("P9", "fd00:10::4 has no label", mismatched_hosts=frozenset({"fd00:10::4", "fd00:10::5"})),
+            SECOND,
+            False,
+        ),
     ],
 )
-def test_problem_is_matched_to_broken_node_by_exact_ipv6_address(problem: str, left: str, is_exempt: bool) -> None:
+def test_problem_is_matched_to_broken_node_by_exact_ipv6_address(
+    problem: Violation | HealthProblem, left: str, is_exempt: bool
+) -> None:
     full_view = view()
     ipv6_view = replace(full_view, nodes=tuple(replace(node, address=ipv6(node.address)) for node in full_view.nodes))
     assert bool(partial_heal.explain_problems(ipv6_view, (left,), SPARE, (problem,))) == is_exempt

@@ -24,7 +24,7 @@ from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
 from harness.report.rehearsal_text import ReplayArguments, replay_command
 from harness.tape import Edit
 from tests.support.cli import error_of, ovnswap
-from tests.support.messages import labeled, mentions, numbers_in
+from tests.support.messages import build_reasons, labeled, mentions, numbers_in
 
 OLD_NODE = "kube-ovn-control-plane3"
 REMOVE = ("rehearse", "remove", OLD_NODE)
@@ -35,7 +35,7 @@ RELEASE_OPTIONS = "--no-config --kubernetes 1.20 --kube-ovn v1.13.15"
 
 def summary(hit: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] = (), zero: float = 0.0) -> RunSummary:
     case = Case(REQUEST, hits=(PlannedFault.parse(hit),))
-    return RunSummary(case, verdict, reasons, (), (zero, 0.0), zero, 0.0, 0, (), "", 0.0)
+    return RunSummary(case, verdict, build_reasons(*reasons), (), (zero, 0.0), zero, 0.0, 0, (), "", 0.0)
 
 
 def plan() -> Plan:

@@ -19,7 +19,7 @@ from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from tests.support.cli import ovnswap
-from tests.support.messages import labeled, mentions, numbers_in
+from tests.support.messages import build_reasons, labeled, mentions, numbers_in
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
@@ -32,7 +32,7 @@ LOST_ENTRY = "S5: 9 s: nb server 08f5 is the leader of term 4 but lacks a commit
 def summary(verdict: Verdict, *reasons: str, ovs: str = "3.5", seconds: float = 0.0) -> RunSummary:
     spec = ClusterSpec(versions=replace(V1_16_2, ovs=ovs))
     case = Case(PlanRequest("guarded", "remove", THIRD), spec, (PlannedFault.parse(f"9:before:restart@{SECOND}"),))
-    return RunSummary(case, verdict, reasons, (), (seconds, seconds), seconds, seconds, 0, (), "", 0.0)
+    return RunSummary(case, verdict, build_reasons(*reasons), (), (seconds, seconds), seconds, seconds, 0, (), "", 0.0)
 
 
 def passes(case: Case) -> RunSummary:
@@ -43,7 +43,7 @@ def passes(case: Case) -> RunSummary:
 def test_failure_that_fresh_run_does_not_confirm_is_not_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def run(cases: Iterable[Case], *_: object) -> Iterator[RunSummary]:
         for case in cases:
-            yield replace(single_run.run(case), verdict=Verdict.STUCK, reasons=("P5: a pod is left",))
+            yield replace(single_run.run(case), verdict=Verdict.STUCK, problems=build_reasons("P5: a pod is left"))
 
     monkeypatch.setattr(worker_pool, "run", run)
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
@@ -124,7 +124,7 @@ def test_reports_name_ovs_bug(monkeypatch: pytest.MonkeyPatch) -> None:
     def run_with_bug(case: Case, *arguments: str, **options: bool) -> RunSummary:
         result = run(case, *arguments, **options)
         has_bug = case.hits and case.spec.versions.ovs == "3.5"
-        return replace(result, verdict=Verdict.UNSAFE, reasons=(LOST_ENTRY,)) if has_bug else result
+        return replace(result, verdict=Verdict.UNSAFE, problems=build_reasons(LOST_ENTRY)) if has_bug else result
 
     monkeypatch.setattr(single_run, "run", run_with_bug)
     monkeypatch.setattr("harness.cli.commands.rehearse.replay_case", lambda case, *_: run_with_bug(case))

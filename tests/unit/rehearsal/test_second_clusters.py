@@ -101,7 +101,7 @@ def test_wipe_during_transfer_is_exempt_because_idle_cluster_fails_too(leader: s
 def test_wipe_during_transfer_fails_if_idle_cluster_survives_it() -> None:
     def run_without_transfer_failures(case: Case) -> RunSummary:
         control = run_control(case)
-        return replace(control, verdict=Verdict.DONE, reasons=()) if control.moments[0].in_transfer else control
+        return replace(control, verdict=Verdict.DONE, problems=()) if control.moments[0].in_transfer else control
 
     run = wipe_first_member(_TransferNb(), Position.DURING, leader=SECOND)
     assert Controls(run_without_transfer_failures).attribute_failure(run).has_failed

@@ -11,15 +11,13 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.problem_tags import ProblemKind
-from harness.cluster.runs.symptom import QUOTED_ERROR, Symptom, with_symptom
+from harness.cluster.runs.symptom import CHANGE_PENDING, QUOTED_ERROR, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.rehearsal import single_run
 from harness.rehearsal.control_run import idle_cluster_case, is_same_failure
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.util.tagged_text import find_tag, keep_tags, tag
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 FIRST, SECOND, THIRD, SPARE = SPEC.node_names()
@@ -37,55 +35,51 @@ def failed(*reasons):
     return RunSummary(CASE, Verdict.STUCK, reasons, (), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
 
 
-def violation(property_id, text):
-    return str(Violation(property_id, text))
-
-
 def is_explained(view, broken, problem):
     return bool(partial_heal.explain_problems(view, (broken,), SPARE, (problem,)))
 
 
 @pytest.mark.parametrize("node", [SECOND, SECOND_ADDRESS])
 def test_broken_node_explains_problem_whose_text_does_not_name_it(view, node):
-    problem = violation("P8", with_symptom("a server is down", "unresponsive", node))
+    problem = Violation("P8", "a server is down", symptom=Symptom.on("unresponsive", node))
     assert is_explained(view, SECOND, problem)
     assert not is_explained(view, THIRD, problem)
 
 
-@pytest.mark.parametrize("text", [f"it is unlike {SECOND}", with_symptom(f"it is unlike {SECOND}", "lagging", THIRD)])
-def test_broken_node_does_not_explain_violation_that_only_mentions_it(view, text):
-    assert not is_explained(view, SECOND, violation("L1", text))
+@pytest.mark.parametrize("symptom", [None, Symptom.on("lagging", THIRD)])
+def test_broken_node_does_not_explain_violation_that_only_mentions_it(view, symptom):
+    assert not is_explained(view, SECOND, Violation("L1", f"it is unlike {SECOND}", symptom=symptom))
 
 
 def test_broken_new_node_explains_pending_change_in_any_wording(view):
-    problem = tag(with_symptom("the leader is busy", "change pending", FIRST), ProblemKind.CHANGE_PENDING)
+    problem = HealthProblem("the leader is busy", Symptom.on(CHANGE_PENDING, FIRST))
     assert is_explained(view, SPARE, problem)
     assert not is_explained(view, SECOND, problem)
-    assert not is_explained(view, SPARE, with_symptom(health.CHANGE_PENDING, "lagging", FIRST))
+    assert not is_explained(view, SPARE, HealthProblem("membership change pending", Symptom.on("lagging", FIRST)))
 
 
 def test_error_of_procedure_is_explained_only_if_it_names_broken_node(view):
-    assert is_explained(view, SECOND, violation("L2", tag(f"ssh: {SECOND_ADDRESS}: no route", QUOTED_ERROR)))
-    assert not is_explained(view, SECOND, violation("L2", tag("ssh: no route", QUOTED_ERROR)))
+    assert is_explained(view, SECOND, Violation("L2", f"ssh: {SECOND_ADDRESS}: no route", symptom=QUOTED_ERROR))
+    assert not is_explained(view, SECOND, Violation("L2", "ssh: no route", symptom=QUOTED_ERROR))
 
 
 def test_same_failure_survives_rewording_of_real_reasons():
     control = single_run.run(CASE)
     assert control.verdict is Verdict.STUCK
-    reworded = replace(control, reasons=tuple(keep_tags("other words", reason) for reason in control.reasons))
+    reworded = replace(control, problems=tuple(replace(problem, text="other words") for problem in control.problems))
     assert is_same_failure(reworded, control)
 
 
 def test_same_text_with_another_symptom_or_property_is_different_failure():
-    labels = violation("P9", with_symptom("wrong", "labels"))
+    labels = Violation("P9", "wrong", symptom=Symptom("labels"))
     assert is_same_failure(failed(labels), failed(labels))
-    assert not is_same_failure(failed(labels), failed(violation("P9", with_symptom("wrong", "replicas"))))
-    other_property = violation("P8", with_symptom("wrong", "labels"))
-    assert not is_same_failure(failed(labels), failed(other_property, violation("P9", "wrong")))
+    assert not is_same_failure(failed(labels), failed(Violation("P9", "wrong", symptom=Symptom("replicas"))))
+    other_property = Violation("P8", "wrong", symptom=Symptom("labels"))
+    assert not is_same_failure(failed(labels), failed(other_property, Violation("P9", "wrong")))
 
 
 def test_control_run_never_explains_error_of_procedure():
-    unfinished = failed(violation("L2", tag("timed out", QUOTED_ERROR)))
+    unfinished = failed(Violation("L2", "timed out", symptom=QUOTED_ERROR))
     assert not is_same_failure(unfinished, unfinished)
 
 
@@ -102,4 +96,4 @@ def test_health_problem_has_symptom_with_affected_host(nodes, expected):
             lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
         lab.sleep(30.0)
         problems = health.problems(lab.view(), Database.NB)
-    assert [find_tag(problem, Symptom) for problem in problems] == [expected]
+    assert [problem.symptom for problem in problems] == [expected]

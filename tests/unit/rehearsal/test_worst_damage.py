@@ -11,6 +11,7 @@ from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.addons.gate.subject import request_for_plan
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
+from harness.invariants.base import RunNote
 from harness.procedures import documented, steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -22,23 +23,24 @@ from harness.runner.explain import remedies
 from harness.runner.explain.failure import FailureExplainer
 
 EARLY_KICK, NO_QUORUM, LOST_ROWS, OLD_LIST = (
-    str(Violation(invariant, "", at=at)) for invariant, at in (("P4", 1.0), ("P2", 2.0), ("S17", None), ("P9", None))
+    Violation(invariant, "", at=at) for invariant, at in (("P4", 1.0), ("P2", 2.0), ("S17", None), ("P9", None))
 )
+GAVE_UP = RunNote("gave up")
 
 
 def test_verdict_lists_worst_damage_first() -> None:
-    findings = RunFindings.from_problems([OLD_LIST, EARLY_KICK, NO_QUORUM, LOST_ROWS], stop=["gave up"])
-    assert give_verdict(findings) == (Verdict.UNSAFE, (LOST_ROWS, NO_QUORUM, EARLY_KICK, "gave up", OLD_LIST))
+    findings = RunFindings.from_problems([OLD_LIST, EARLY_KICK, NO_QUORUM, LOST_ROWS], stop=[GAVE_UP])
+    assert give_verdict(findings) == (Verdict.UNSAFE, (LOST_ROWS, NO_QUORUM, EARLY_KICK, GAVE_UP, OLD_LIST))
 
 
 def test_verdict_lists_own_error_before_unfinished_work() -> None:
-    assert give_verdict(RunFindings.from_problems([OLD_LIST], ["gave up"])) == (Verdict.STUCK, ("gave up", OLD_LIST))
-    assert give_verdict(RunFindings(stop=["gave up"])) == (Verdict.REFUSED, ("gave up",))
+    assert give_verdict(RunFindings.from_problems([OLD_LIST], [GAVE_UP])) == (Verdict.STUCK, (GAVE_UP, OLD_LIST))
+    assert give_verdict(RunFindings(stop=[GAVE_UP])) == (Verdict.REFUSED, (GAVE_UP,))
 
 
 @pytest.mark.parametrize(("at", "verdict"), [(1.0, Verdict.UNSAFE), (None, Verdict.STUCK)])
 def test_p1_is_unsafe_only_during_run(at: float | None, verdict: Verdict) -> None:
-    assert give_verdict(RunFindings.from_problems([str(Violation("P1", "", at=at))]))[0] is verdict
+    assert give_verdict(RunFindings.from_problems([Violation("P1", "", at=at)]))[0] is verdict
 
 
 @pytest.mark.slow

@@ -24,7 +24,7 @@ from harness.report.rehearsal_parts.grid import build_grid
 from harness.report.rehearsal_parts.results import OUTCOME_NAMES, format_seconds
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
-from tests.support.messages import mentions
+from tests.support.messages import build_reasons, mentions
 from tests.support.rehearsal_page import RUNS, build_page, build_rehearsal, faulty_run
 
 STEPS = (RunCommand("notify", ("true",)),) * 12
@@ -36,8 +36,8 @@ def find_cell(grid: Grid, step: int, fault: str) -> GridCell:
 
 
 def test_grid_distinguishes_outcomes_without_color() -> None:
-    stuck = faulty_run("2:before:crash@ams-1", verdict=Verdict.STUCK, reasons=("L1: no leader",))
-    unsafe = faulty_run("3:before:crash@ams-1", verdict=Verdict.UNSAFE, reasons=("P2: no quorum",))
+    stuck = faulty_run("2:before:crash@ams-1", verdict=Verdict.STUCK, problems=build_reasons("L1: no leader"))
+    unsafe = faulty_run("3:before:crash@ams-1", verdict=Verdict.UNSAFE, problems=build_reasons("P2: no quorum"))
     grid = build_grid(build_rehearsal((*RUNS, stuck, unsafe)), STEPS)
     places = (9, "bridge"), (6, "foreign-pause"), (4, "crash"), (12, "wipe"), (2, "crash"), (3, "crash"), (1, "crash")
     cells = [find_cell(grid, *place) for place in places]
@@ -52,11 +52,17 @@ def test_grid_distinguishes_outcomes_without_color() -> None:
         ({"stalls": (1.0, 30.0)}, {"stalls": (20.0, 2.0)}),
         ({}, {"verdict": Verdict.VOID, "stalls": (90.0, 0.0)}),
         ({"verdict": Verdict.REFUSED}, {"stalls": (90.0, 0.0)}),
-        ({"verdict": Verdict.STUCK, "reasons": ("L1: a",)}, {"verdict": Verdict.LAID, "reasons": ("idle", "S2: a")}),
-        ({"verdict": Verdict.UNSAFE, "reasons": ("P4: a",)}, {"verdict": Verdict.STUCK, "reasons": ("L1: a",)}),
         (
-            {"verdict": Verdict.UNSAFE, "reasons": ("S2: rows lost",)},
-            {"verdict": Verdict.UNSAFE, "reasons": ("P2: no quorum",), "stalls": (90.0, 0.0)},
+            {"verdict": Verdict.STUCK, "problems": build_reasons("L1: a")},
+            {"verdict": Verdict.LAID, "problems": build_reasons("idle", "S2: a")},
+        ),
+        (
+            {"verdict": Verdict.UNSAFE, "problems": build_reasons("P4: a")},
+            {"verdict": Verdict.STUCK, "problems": build_reasons("L1: a")},
+        ),
+        (
+            {"verdict": Verdict.UNSAFE, "problems": build_reasons("S2: rows lost")},
+            {"verdict": Verdict.UNSAFE, "problems": build_reasons("P2: no quorum"), "stalls": (90.0, 0.0)},
         ),
     ],
 )
@@ -118,7 +124,7 @@ def test_grid_size_does_not_grow_with_runs() -> None:
 
 def test_grid_shows_markup_in_input_as_text() -> None:
     markup = '"></textarea><img src=x>'
-    stuck = faulty_run("1:before:crash@ams-1", verdict=Verdict.STUCK, reasons=(f"reason {markup}",))
+    stuck = faulty_run("1:before:crash@ams-1", verdict=Verdict.STUCK, problems=build_reasons(f"reason {markup}"))
     page = build_page((stuck,))
     rehearsal = build_rehearsal((stuck,), options=ReplayArguments(f"file {markup}"))
     html = Reader(render(replace(page, grid=build_grid(rehearsal, [RunCommand(f"title {markup}", ("true",))]))))

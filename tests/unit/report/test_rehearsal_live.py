@@ -11,6 +11,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.rehearsal_live import RehearsalLive
+from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane3"
 CASE = Case(PlanRequest("guarded", "remove", NODE), hits=(PlannedFault.parse(f"3:before:wipe@{NODE}"),))
@@ -27,7 +28,19 @@ def test_live_display_shows_progress_failures_coverage_and_worst_metrics() -> No
     live, tally = RehearsalLive(None, 40, 20), RehearsalTally()
     assert "waiting for the first results" in render_text(live)
     tally.add(
-        RunSummary(CASE, Verdict.UNSAFE, ("S15: nb has 2 cluster ids",), (), (31.0, 7.0), 12.0, 5.0, -1, (), "", 0.0)
+        RunSummary(
+            CASE,
+            Verdict.UNSAFE,
+            build_reasons("S15: nb has 2 cluster ids"),
+            (),
+            (31.0, 7.0),
+            12.0,
+            5.0,
+            -1,
+            (),
+            "",
+            0.0,
+        )
     )
     live.show(tally, 2.0, ", 78 s left")
     shown = render_text(live)

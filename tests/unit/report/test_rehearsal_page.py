@@ -13,7 +13,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.report.page import Page, render
 from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from tests.support.html_page import Reader
-from tests.support.messages import mentions
+from tests.support.messages import build_reasons, mentions
 from tests.support.rehearsal_page import CASE, FAULT_FREE, NB_ID, ORIGIN, RUNS, SB_ID, SPEC, build_page, faulty_run
 
 
@@ -53,7 +53,7 @@ def test_results_put_fault_free_times_next_to_worst_cases(page: Page) -> None:
 
 
 def test_page_reports_failure_of_fault_free_run_and_promises_no_safe_stop(page: Page) -> None:
-    broken = replace(FAULT_FREE, verdict=Verdict.STUCK, reasons=("L1: sb has no leader",))
+    broken = replace(FAULT_FREE, verdict=Verdict.STUCK, problems=build_reasons("L1: sb has no leader"))
     failed = build_page(fault_free=broken)
     assert mentions(failed.sections[0].points[0], "stuck", "sb has no leader")
     assert ["can be stopped" in section_text(shown, "Rollback") for shown in (page, failed)] == [True, False]
@@ -95,7 +95,9 @@ def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
 
 
 def test_failure_is_linked_before_results() -> None:
-    failed = build_page(runs=(faulty_run("9:during:crash@ams-1", verdict=Verdict.UNSAFE, reasons=("P2: rows lost",)),))
+    failed = build_page(
+        runs=(faulty_run("9:during:crash@ams-1", verdict=Verdict.UNSAFE, problems=build_reasons("P2: rows lost")),)
+    )
     top = Reader(render(failed).partition("<h2>")[0])
     assert failed.verdict == "failed"
     # The second timeline is the fault-free run. It shows an outage, as a recovery does, but it did not fail.
@@ -105,7 +107,9 @@ def test_failure_is_linked_before_results() -> None:
 
 def test_page_shows_markup_in_input_as_text() -> None:
     markup = "<img src=x>`ovnswap <u>`"
-    exempt = faulty_run("4:before:wipe@ams-2", verdict=Verdict.LAID, reasons=(f"why {markup}", f"damage {markup}"))
+    exempt = faulty_run(
+        "4:before:wipe@ams-2", verdict=Verdict.LAID, problems=build_reasons(f"why {markup}", f"damage {markup}")
+    )
     options = ReplayArguments("remove ams-3", (f"file {markup}",), command_line=f"command {markup}")
     html = Reader(render(build_page((exempt,), LabOrigin(None, (f"assumed {markup}",)), options=options)))
     assert not html.named("img") + html.named("u")

@@ -28,7 +28,7 @@ from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehears
 from harness.util.tagged_text import find_tag, tag
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
-from tests.support.messages import labeled, mentions
+from tests.support.messages import build_reasons, labeled, mentions
 from tests.support.rehearsal_page import CASE, FAULT_FREE, build_page, build_rehearsal, faulty_run
 
 NODE_LOSS = faulty_run("9:during:node-loss@ams-1", stalls=(48.0, 71.0))
@@ -38,7 +38,10 @@ RUNS = (
     faulty_run("7:during:reinstall", stalls=(640.0, 3.0)),
     faulty_run("4:before:slow-start@ams-3", verdict=Verdict.VOID, stalls=(800.0, 1.0)),
     faulty_run(
-        "2:before:wipe@ams-2", verdict=Verdict.LAID, reasons=("also idle", "L1: no leader"), stalls=(900.0, 1.0)
+        "2:before:wipe@ams-2",
+        verdict=Verdict.LAID,
+        problems=build_reasons("also idle", "L1: no leader"),
+        stalls=(900.0, 1.0),
     ),
 )
 REPLACE = ("rehearse", "replace", "kube-ovn-control-plane2", "--with", "kube-ovn-control-plane4")
@@ -211,7 +214,7 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
 
 def test_risk_line_names_worst_damage_first() -> None:
     def build_exempt_run(fault: str, *reasons: str) -> RunSummary:
-        return faulty_run(fault, verdict=Verdict.LAID, reasons=("also idle", *reasons))
+        return faulty_run(fault, verdict=Verdict.LAID, problems=build_reasons("also idle", *reasons))
 
     paused = build_exempt_run("6:before:foreign-pause", "L1: the rollout is paused")
     wiped = build_exempt_run("2:before:wipe@ams-2", "L1: no leader", "S15: nb has 2 cluster ids")

@@ -11,6 +11,7 @@ from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.rehearsal_text import attributed_failure_lines, estimate_lines, fault_table, group_by_fault_type
+from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane3"
 
@@ -24,7 +25,7 @@ def tally(*runs: tuple[Verdict, float, tuple[str, ...]]) -> RehearsalTally:
     for verdict, stall, names in runs:
         case = Case(PlanRequest("guarded", "remove", NODE), hits=tuple(planned_fault(name) for name in names))
         reasons = ("the explanation", "nb has no leader") if verdict is Verdict.LAID else ("nb has no leader",)
-        totals.add(RunSummary(case, verdict, reasons, (), (stall, 1.0), 0.0, 0.0, 0, (), "", 0.0))
+        totals.add(RunSummary(case, verdict, build_reasons(*reasons), (), (stall, 1.0), 0.0, 0.0, 0, (), "", 0.0))
     return totals
 
 

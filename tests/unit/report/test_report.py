@@ -16,7 +16,9 @@ from rich.console import Console
 
 from harness.addons.runbooks.reader import read_saved_plan
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
+from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
 from harness.errors import BadInput, ExitCode, Refused
+from harness.invariants import Violation
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
@@ -561,15 +563,23 @@ HEALTHY_END = EndCheckResult({"nb": ("172.18.0.4",)}, {"nb": B}, (), (), ())
     ("changes", "code", "word"),
     [
         ({"end": HEALTHY_END}, ExitCode.OK, "done"),
-        ({"end": replace(HEALTHY_END, lost=("a row",))}, ExitCode.FAILED, "failed"),
-        ({"end": replace(HEALTHY_END, violations=("S1: two leaders",))}, ExitCode.FAILED, "failed"),
-        ({"end": replace(HEALTHY_END, problems=("nb has no leader",))}, ExitCode.FAILED, "failed"),
+        ({"end": replace(HEALTHY_END, lost=(Violation("S17", "a row"),))}, ExitCode.FAILED, "failed"),
+        ({"end": replace(HEALTHY_END, violations=(Violation("S1", "two leaders"),))}, ExitCode.FAILED, "failed"),
         (
-            {"end": HEALTHY_END, "lowest": {"nb": -1, "sb": 0}, "announced": {"nb": 0, "sb": 0}},
+            {"end": replace(HEALTHY_END, problems=(HealthProblem("nb has no leader", NO_LEADER),))},
             ExitCode.FAILED,
             "failed",
         ),
-        ({"end": HEALTHY_END, "lowest": {"nb": -1, "sb": 0}, "announced": {"nb": -1, "sb": -1}}, ExitCode.OK, "done"),
+        (
+            {"end": HEALTHY_END, "lowest_tolerance": {"nb": -1, "sb": 0}, "forecast_tolerance": {"nb": 0, "sb": 0}},
+            ExitCode.FAILED,
+            "failed",
+        ),
+        (
+            {"end": HEALTHY_END, "lowest_tolerance": {"nb": -1, "sb": 0}, "forecast_tolerance": {"nb": -1, "sb": -1}},
+            ExitCode.OK,
+            "done",
+        ),
         ({"error": Refused("no"), "end": None}, ExitCode.REFUSED, "refused"),
     ],
 )
@@ -587,7 +597,15 @@ def test_outcome_suggests_adding_node_below_three_members() -> None:
 
 
 def test_outcome_lists_problems_and_violations() -> None:
-    lines = outcome_lines(outcome(end=replace(HEALTHY_END, problems=("nb is slow",), violations=("S1: two leaders",))))
+    lines = outcome_lines(
+        outcome(
+            end=replace(
+                HEALTHY_END,
+                problems=(HealthProblem("nb is slow", Symptom("lagging")),),
+                violations=(Violation("S1", "two leaders"),),
+            )
+        )
+    )
     assert "problem: nb is slow" in lines
     assert "BROKEN:  S1: two leaders" in lines
     assert not any(line.startswith("end:") for line in lines)

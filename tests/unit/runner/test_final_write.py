@@ -25,7 +25,7 @@ def create_history(last_in_sb, stopped, **fields):
 
 def test_stall_at_end_is_failure_without_any_fault():
     (problem,) = describe_missing_writes(create_history(last_in_sb=10, stopped=200), NO_FAULT)
-    assert problem.startswith("sb ")
+    assert problem.text.startswith("sb ")
 
 
 @pytest.mark.parametrize(

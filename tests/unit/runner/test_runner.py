@@ -222,7 +222,7 @@ def test_health_check_timeout_before_first_change_is_refusal() -> None:
     executor = static_executor(healthy(3).kill(C))
     with pytest.raises(Refused) as caught:
         run(executor, plan(AwaitInOrder(), Mark()))
-    assert unresponsive(executor.view(), "172.18.0.5") in caught.value.seen
+    assert unresponsive(executor.view(), "172.18.0.5").text in caught.value.seen
     assert caught.value.exit_code == ExitCode.REFUSED
     assert executor.mutations == []
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.runs.symptom import with_symptom
+from harness.cluster.runs.symptom import Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.executors.sim.executor import SimulatedExecutor
@@ -27,12 +27,20 @@ from tests.support.stub_executor import StubExecutor
 from tests.support.views import healthy
 
 START = healthy(3).at
-NO_LEADER = with_symptom("nb has no leader", "no leader")
+NO_LEADER = "nb has no leader"
+SB_NO_LEADER = "sb has no leader"
 CONDITION = "the new pod"
 
 
 def describe_lag(entries: int, host: str = "10.0.0.1") -> str:
-    return with_symptom(f"{host} is {entries} entries behind", "lagging", host)
+    return f"{host} is {entries} entries behind"
+
+
+def find_symptom(reason: str) -> Symptom | None:
+    """Return the symptom that a health check would report together with ``reason``."""
+    if reason.endswith("entries behind"):
+        return Symptom.on("lagging", reason.split(maxsplit=1)[0])
+    return Symptom("no leader") if reason in (NO_LEADER, SB_NO_LEADER) else None
 
 
 @dataclass(frozen=True)
@@ -47,7 +55,9 @@ class Slow(Step):
 
     def blocked(self, view: ClusterView) -> Problem | None:
         index = int(view.at - START) // 10
-        return Problem(self.reasons[index]) if index < len(self.reasons) else None
+        if index >= len(self.reasons):
+            return None
+        return Problem(self.reasons[index], symptom=find_symptom(self.reasons[index]))
 
     def act(self, executor: Executor, view: ClusterView) -> None:
         executor.sleep(10)
@@ -91,7 +101,7 @@ def test_changing_counter_updates_heartbeat_without_further_lines() -> None:
 
 
 def test_missing_leader_of_other_database_is_printed() -> None:
-    reasons = (NO_LEADER, with_symptom("sb has no leader", "no leader"))
+    reasons = (NO_LEADER, SB_NO_LEADER)
     assert run_with_plain_output(*reasons)[0] == list(reasons)
 
 
@@ -150,4 +160,4 @@ def test_run_names_stopped_node_after_election(database: Database) -> None:
     ((address, last_line, repeated, problems),) = samples
     assert address in last_line
     assert address in repeated
-    assert repeated in problems
+    assert repeated in map(str, problems)

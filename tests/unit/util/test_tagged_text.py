@@ -6,13 +6,10 @@ import copy
 import json
 import pickle
 
-from harness.cluster.event_tags import StepEvent, is_step_start
-from harness.cluster.problem_tags import ProblemKind, Unresponsive
-from harness.invariants import Violation
-from harness.rehearsal.receipt import INTERRUPTED, is_interrupted
-from harness.util.tagged_text import find_tag, has_tag, keep_tags, tag
+from harness.cluster.event_tags import Outage, StepEvent, is_step_start
+from harness.util.tagged_text import find_tag, has_tag, tag
 
-MESSAGE = tag("any wording", Unresponsive("10.0.0.1"))
+MESSAGE = tag("any wording", StepEvent(1))
 
 
 def test_tagged_message_has_same_output_as_plain_text() -> None:
@@ -23,27 +20,18 @@ def test_tagged_message_has_same_output_as_plain_text() -> None:
 
 def test_tags_survive_pickling_and_copying() -> None:
     for other in (pickle.loads(pickle.dumps(MESSAGE)), copy.deepcopy(MESSAGE)):
-        assert find_tag(other, Unresponsive) == Unresponsive("10.0.0.1")
+        assert find_tag(other, StepEvent) == StepEvent(1)
 
 
 def test_has_tag_compares_fields_and_ignores_wording() -> None:
-    assert has_tag(MESSAGE, ProblemKind.QUORUM_LOST, Unresponsive("10.0.0.1"))
-    assert not has_tag(MESSAGE, Unresponsive("10.0.0.2"))
-    assert not has_tag("any wording", Unresponsive("10.0.0.1"))
+    assert has_tag(MESSAGE, Outage.NO_QUORUM, StepEvent(1))
+    assert not has_tag(MESSAGE, StepEvent(2))
+    assert not has_tag("any wording", StepEvent(1))
 
 
 def test_tag_leaves_original_message_unchanged() -> None:
-    assert has_tag(tag(MESSAGE, ProblemKind.QUORUM_LOST), Unresponsive("10.0.0.1"))
-    assert not has_tag(MESSAGE, ProblemKind.QUORUM_LOST)
-
-
-def test_formatted_violation_keeps_tags() -> None:
-    assert has_tag(str(Violation("P8", MESSAGE, at=9.0)), Unresponsive("10.0.0.1"))
-
-
-def test_interruption_is_recognized_after_rewording() -> None:
-    assert is_interrupted(keep_tags("stopped by Ctrl-C", INTERRUPTED))
-    assert not is_interrupted("--runs 3")
+    assert has_tag(tag(MESSAGE, Outage.NO_QUORUM), StepEvent(1))
+    assert not has_tag(MESSAGE, Outage.NO_QUORUM)
 
 
 def test_step_start_is_recognized_regardless_of_title() -> None:

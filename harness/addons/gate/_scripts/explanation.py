@@ -26,7 +26,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     """
     if (blame := run.blame) is None:
         return Explanation(run.verdict[1][0], known_issue=run.known_issue) if run.known_issue else None
-    problem, events, remedy = blame.failure, blame.events, blame.remedy
+    problem, events, remedy = str(blame.failure), blame.events, blame.remedy
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
         events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)

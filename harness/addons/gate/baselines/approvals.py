@@ -26,8 +26,6 @@ from harness.cluster import Versions
 from harness.cluster.runs.symptom import WRITE_STALL
 from harness.errors import BadInput
 from harness.procedures.steps.base import identify_step
-from harness.rehearsal.receipt import is_interrupted
-from harness.util.tagged_text import has_tag
 from harness.util.terminal_text import decode_lenient
 
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
@@ -128,7 +126,7 @@ class PullRequestApproval:
             return result
         if digest := self._find_digest(_find_required_scope(approved)):
             return replace(approved, approval_digest=digest, approval=self._approvals[digest])
-        if result.pull_request.has_missing_runs or is_interrupted(result.incomplete_reason):
+        if result.pull_request.has_missing_runs or result.is_interrupted:
             return result  # The reviewer has not seen everything that the digest would approve.
         return replace(result, approval_digest=self._digests[_Scope.EVERYTHING], expired_approvals=self._list_expired())
 
@@ -155,7 +153,7 @@ def _find_required_scope(approved: GateResult) -> _Scope:
     stages = {
         stage
         for failure in approved.approved_failures
-        if not has_tag(failure.shortest_run.reasons[0], WRITE_STALL)
+        if failure.shortest_run.problems[0].symptom != WRITE_STALL
         for stage in failure.stages
     }
     return _Scope.FAULT_FREE_FAILURES if stages.issubset(FAULT_FREE_STAGES) else _Scope.ALL_FAILURES

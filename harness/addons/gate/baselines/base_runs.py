@@ -71,10 +71,11 @@ class BaseRuns:
     def put_new_problem_first(self, run: RunSummary) -> RunSummary:
         """Return ``run`` for a report, which must not explain the base's old bug instead of the new one."""
         bases = self._results.get(run.case)
-        problem = find_new_problem(run, bases[0]) if bases else ""
-        if not problem or problem == run.reasons[0]:
+        problem = find_new_problem(run, bases[0]) if bases else None
+        if problem is None or problem == run.problems[0]:
             return run
-        return replace(run, reasons=tuple(dict.fromkeys([problem, *run.reasons])), explanation=Explanation(problem))
+        problems = tuple(dict.fromkeys([problem, *run.problems]))
+        return replace(run, problems=problems, explanation=Explanation(str(problem)))
 
     def _explain_without_run(self, run: RunSummary) -> str:
         """Return why ``run`` is new whatever the base does in its case, or ""."""

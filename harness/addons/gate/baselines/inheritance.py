@@ -11,12 +11,13 @@ from collections.abc import Iterator
 
 from harness.addons.gate.comparison import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.cluster.event_tags import Outage
-from harness.cluster.runs.symptom import Symptom
 from harness.invariants import CATALOGUE
-from harness.invariants.base import Violation
+from harness.invariants.base import (
+    Reason,
+)
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import normalize_reason
-from harness.util.tagged_text import find_tag, has_tag
+from harness.rehearsal.statistics import classify_problem, normalize_reason
+from harness.util.tagged_text import has_tag
 
 MAX_DURATION_FACTOR = 1.25
 """The factor by which an inherited outage may grow, in addition to a fixed margin."""
@@ -44,15 +45,15 @@ def explain_new_failure(run: RunSummary, base: RunSummary) -> str:
     return difference and f"the base also fails this case, but {difference}"
 
 
-def find_new_problem(run: RunSummary, base: RunSummary) -> str:
-    """Return the first problem of ``run`` that ``base`` does not have, or has less often. Otherwise return ""."""
-    unmatched = Counter(_identify_problem(problem, base) for problem in (*base.reasons, *base.leftovers))
-    for problem in (*run.reasons, *run.leftovers):
+def find_new_problem(run: RunSummary, base: RunSummary) -> Reason | None:
+    """Return the first problem of ``run`` that ``base`` does not have, or has less often. Otherwise return None."""
+    unmatched = Counter(_identify_problem(problem, base) for problem in (*base.problems, *base.leftovers))
+    for problem in (*run.problems, *run.leftovers):
         identity = _identify_problem(problem, run)
         if not unmatched[identity]:
             return problem
         unmatched[identity] -= 1
-    return ""
+    return None
 
 
 def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
@@ -95,9 +96,6 @@ def _list_durations(run: RunSummary, base: RunSummary) -> Iterator[tuple[str, fl
         yield "the time without fault tolerance", now, before, MAX_ZERO_TOLERANCE_INCREASE
 
 
-def _identify_problem(problem: str, run: RunSummary) -> tuple[str, str]:
+def _identify_problem(problem: Reason, run: RunSummary) -> tuple[str, str]:
     """Return the property and the symptom of ``problem``. Unlike its text, they contain no times or line numbers."""
-    violation, symptom = find_tag(problem, Violation), find_tag(problem, Symptom)
-    if violation is None and symptom is None:
-        return "", normalize_reason(problem, run.case.spec.node_names())
-    return violation.invariant if violation else "", symptom.name if symptom else ""
+    return classify_problem(problem) or ("", normalize_reason(str(problem), run.case.spec.node_names()))

@@ -61,7 +61,7 @@ from harness.report.uncopied_problems import serialize_uncopied
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag, has_tag
+from harness.util.tagged_text import find_tag
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
@@ -153,7 +153,7 @@ def describe_problem(result: GateResult, failure: FailureMode) -> str:
 
 def _describe_with_script_error(failure: FailureMode) -> str:
     # The script's own error may be the real cause, even if the cluster's problems are listed first.
-    errors = [text for text in failure.shortest_run.reasons[1:] if has_tag(text, FAILED_SCRIPT)]
+    errors = [problem.text for problem in failure.shortest_run.problems[1:] if problem.symptom == FAILED_SCRIPT]
     return "; ".join([_describe_reason(failure), *errors])
 
 

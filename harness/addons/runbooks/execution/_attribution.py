@@ -15,12 +15,16 @@ from itertools import product
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.evidence import ScriptEvidence, describe_change
 from harness.cluster import CENTRAL, DATABASES, Database, health
-from harness.cluster.problem_tags import SetBy, ValueMismatch
 from harness.cluster.runs.quorum import QuorumSample
-from harness.cluster.runs.symptom import Symptom
 from harness.invariants import Violation
 from harness.invariants.actions import STOP_SERVERS
-from harness.invariants.base import find_invariant_id
+from harness.invariants.base import (
+    Reason,
+    SetBy,
+    find_invariant_id,
+    find_setter,
+    find_violation,
+)
 from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.liveness import Converged
 from harness.invariants.procedure import (
@@ -38,7 +42,6 @@ from harness.runner.explain.failure import PREDICTION_SECONDS, RECENT_CHANGES
 from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import Stall
 from harness.runner.explain.trace import Change
-from harness.util.tagged_text import find_tag, has_tag
 
 MAX_PENDING_HOSTS = 2
 """The number of addresses by which two lists can differ during a correct change: the old node's and the new node's."""
@@ -53,7 +56,7 @@ class Blame:
         is_traced: If false, no event connects the two, and ``request`` is only the last change that affected a member.
     """
 
-    failure: str
+    failure: Reason
     request: RecordedRequest | None
     events: tuple[Event, ...] = ()
     remedy: Remedy | None = None
@@ -61,13 +64,13 @@ class Blame:
     is_traced: bool = True
 
 
-def attribute_failure(evidence: ScriptEvidence, failures: Sequence[str], *, has_finished: bool) -> Blame | None:
+def attribute_failure(evidence: ScriptEvidence, failures: Sequence[Reason], *, has_finished: bool) -> Blame | None:
     """Return the blame for the first of ``failures``, which are violations and problems of the cluster.
 
     Return None if the script did no harm, but only left work undone because it has not finished.
     """
     first = failures[0]
-    violations = [found for found in (find_tag(text, Violation) for text in failures) if found and found.at is not None]
+    violations = [found for found in map(find_violation, failures) if found and found.at is not None]
     if violations:
         return _attribute_violation(evidence, first, _select_violation(first, violations))
     if blame := _attribute_end_state(evidence, failures, has_finished=has_finished):
@@ -83,12 +86,12 @@ def attribute_failure(evidence: ScriptEvidence, failures: Sequence[str], *, has_
     return _build_blame(evidence, first, Cause(remedy=remedy), evidence.end.at)
 
 
-def attribute_stall(evidence: ScriptEvidence, failure: str, stall: Stall) -> Blame:
-    """Return the blame for ``stall``, which the message ``failure`` describes."""
+def attribute_stall(evidence: ScriptEvidence, failure: Reason, stall: Stall) -> Blame:
+    """Return the blame for ``stall``, which ``failure`` describes."""
     return _build_blame(evidence, failure, evidence.explain_stall(stall), stall.start + STALL_ONSET)
 
 
-def _build_blame(evidence: ScriptEvidence, failure: str, cause: Cause, at: float) -> Blame:
+def _build_blame(evidence: ScriptEvidence, failure: Reason, cause: Cause, at: float) -> Blame:
     """Convert ``cause`` to a blame. If it names no change, use the last disruptive one by the time ``at``."""
     events = (*evidence.list_faults(at), *cause.events)
     if request := evidence.find_request(cause.change):
@@ -103,14 +106,14 @@ def _build_blame(evidence: ScriptEvidence, failure: str, cause: Cause, at: float
 # -- Violations during the run --
 
 
-def _select_violation(failure: str, violations: Sequence[Violation]) -> Violation:
+def _select_violation(failure: Reason, violations: Sequence[Violation]) -> Violation:
     """Return the violation that explains ``failure``. Lost data has the cause of the first violation of the run."""
     if rate_damage(failure) is Damage.DATA:
         return min(violations, key=lambda violation: violation.at or 0.0)
     return violations[0]
 
 
-def _attribute_violation(evidence: ScriptEvidence, failure: str, violation: Violation) -> Blame:
+def _attribute_violation(evidence: ScriptEvidence, failure: Reason, violation: Violation) -> Blame:
     at = violation.at or 0.0
     change = next((change for change in evidence.changes if violation in change.violations), None)
     if violation.invariant in (QuorumMargin.id, WorstMargin.id):
@@ -131,7 +134,7 @@ def _attribute_violation(evidence: ScriptEvidence, failure: str, violation: Viol
 
 
 def _attribute_quorum_loss(
-    evidence: ScriptEvidence, failure: str, violation: Violation, change: Change | None
+    evidence: ScriptEvidence, failure: Reason, violation: Violation, change: Change | None
 ) -> Blame:
     """Return the blame for a quorum loss. ``change`` is set if the violation predicted the loss for that change."""
     at = violation.at or 0.0
@@ -161,7 +164,7 @@ def _attribute_quorum_loss(
 
 
 def _attribute_incomplete_kick(
-    evidence: ScriptEvidence, failure: str, database: Database, host: str, *, at: float
+    evidence: ScriptEvidence, failure: Reason, database: Database, host: str, *, at: float
 ) -> Blame | None:
     """Return the blame if the script tried to remove ``host`` by the time ``at``, but never from ``database``."""
     kicks = [change for change in evidence.changes if change.action.what == "kick" and change.action.at <= at]
@@ -186,7 +189,7 @@ def _attribute_incomplete_kick(
 # -- The end state --
 
 
-def _attribute_end_state(evidence: ScriptEvidence, problems: Sequence[str], *, has_finished: bool) -> Blame | None:
+def _attribute_end_state(evidence: ScriptEvidence, problems: Sequence[Reason], *, has_finished: bool) -> Blame | None:
     """Return the blame for the first of ``problems`` that a change explains, or None.
 
     A server that does not work explains the other problems, so it takes precedence over a wrong value.
@@ -202,7 +205,7 @@ def _attribute_end_state(evidence: ScriptEvidence, problems: Sequence[str], *, h
         if cause := _explain_broken_server(evidence, host, has_finished=has_finished):
             return _build_blame(evidence, problem, cause, end.at)
     if cause := _explain_pending_pod(evidence):
-        placements = (problem for problem in problems if has_tag(problem, SetBy("scale", CENTRAL)))
+        placements = (problem for problem in problems if find_setter(problem) == SetBy("scale", CENTRAL))
         return _build_blame(evidence, next(placements, problems[0]), cause, end.at)
     for problem in problems:
         if blame := _attribute_wrong_value(evidence, problem, has_finished=has_finished):
@@ -210,9 +213,9 @@ def _attribute_end_state(evidence: ScriptEvidence, problems: Sequence[str], *, h
     return None
 
 
-def _list_hosts(evidence: ScriptEvidence, problem: str) -> list[str]:
+def _list_hosts(evidence: ScriptEvidence, problem: Reason) -> list[str]:
     """Return the addresses of the nodes that ``problem`` concerns."""
-    nodes = (find_tag(problem, Symptom) or Symptom("")).nodes
+    nodes = problem.symptom.nodes if problem.symptom is not None else frozenset()
     return [node.address for node in evidence.end.nodes if node.name in nodes or node.address in nodes]
 
 
@@ -220,7 +223,7 @@ def _explain_broken_server(evidence: ScriptEvidence, host: str, *, has_finished:
     """Return why ``host`` has no working member although it should have one, or None if no change did that."""
     end, node = evidence.end, evidence.end.name_at(host)
     is_labeled, is_listed = any(labeled.address == host for labeled in end.labelled()), host in end.node_ips
-    node_ips = _find_setter(evidence, SetBy("set_env", CENTRAL))
+    node_ips = _find_last_setting(evidence, SetBy("set_env", CENTRAL))
     last = evidence.find_last_change(end.at, lambda action: concerns_node(action, node, host))
     if host in health.all_member_hosts(end):
         if is_labeled and not is_listed and node_ips is not None:
@@ -240,10 +243,10 @@ def _explain_broken_server(evidence: ScriptEvidence, host: str, *, has_finished:
     if is_leaving:
         return Cause(node_ips or last, remedy=remedies.FINISH_REMOVAL)
     if not is_labeled:
-        label = _find_setter(evidence, SetBy("label_node", node))
+        label = _find_last_setting(evidence, SetBy("label_node", node))
         return Cause(label or node_ips, remedy=remedies.FOR_END_STATE["label_node"])
     if end.central_pod(node) is None:
-        scale = _find_setter(evidence, SetBy("scale", CENTRAL))
+        scale = _find_last_setting(evidence, SetBy("scale", CENTRAL))
         return Cause(scale or last, remedy=remedies.MATCH_REPLICAS)
     return Cause(last, remedy=remedies.REJOIN_WITHOUT_FILES)
 
@@ -258,13 +261,13 @@ def _explain_pending_pod(evidence: ScriptEvidence) -> Cause | None:
     return replace(cause, change=change, remedy=remedies.MATCH_REPLICAS)
 
 
-def _attribute_wrong_value(evidence: ScriptEvidence, problem: str, *, has_finished: bool) -> Blame | None:
+def _attribute_wrong_value(evidence: ScriptEvidence, problem: Reason, *, has_finished: bool) -> Blame | None:
     """Return the blame for the change that last set the value in ``problem``, or else for the one that outdated it."""
-    end, setter = evidence.end, find_tag(problem, SetBy)
+    end, setter = evidence.end, find_setter(problem)
     if setter is None or (not has_finished and _may_be_pending(evidence, problem)):
         return None
     remedy = remedies.FOR_END_STATE[setter.method]
-    if change := _find_setter(evidence, setter):
+    if change := _find_last_setting(evidence, setter):
         return _build_blame(evidence, problem, Cause(change, remedy=remedy), end.at)
     if setter.method == "set_env":  # kubectl sends no request for a command that repeats the current list.
         for call in reversed(evidence.calls):
@@ -272,18 +275,18 @@ def _attribute_wrong_value(evidence: ScriptEvidence, problem: str, *, has_finish
                 return Blame(problem, call, ((end.at, f"{describe_change(call)} did not change the list"),), remedy)
     # Outdated pods have missed a change of their own list. All other values are compared with NODE_IPS.
     owners = (workload.name for workload in end.workloads if setter == SetBy("delete_pods", workload.app))
-    change = _find_setter(evidence, SetBy("set_env", next(owners, CENTRAL)))
+    change = _find_last_setting(evidence, SetBy("set_env", next(owners, CENTRAL)))
     omission = end.at, remedies.OMISSIONS[setter.method].format(target=setter.target)
     return _build_blame(evidence, problem, Cause(change, events=(omission,), remedy=remedy), end.at)
 
 
-def _may_be_pending(evidence: ScriptEvidence, problem: str) -> bool:
+def _may_be_pending(evidence: ScriptEvidence, problem: Reason) -> bool:
     """Return whether the wrong value in ``problem`` can also occur in the middle of a correct procedure."""
-    hosts = (find_tag(problem, ValueMismatch) or ValueMismatch()).hosts
+    hosts = problem.mismatched_hosts if isinstance(problem, Violation) else frozenset()
     return len(hosts) <= MAX_PENDING_HOSTS and hosts <= {node.address for node in evidence.end.nodes}
 
 
-def _find_setter(evidence: ScriptEvidence, setter: SetBy) -> Change | None:
+def _find_last_setting(evidence: ScriptEvidence, setter: SetBy) -> Change | None:
     return evidence.find_last_change(
         evidence.end.at, lambda action: action.what == setter.method and setter.target in action.arguments
     )

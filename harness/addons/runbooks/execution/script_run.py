@@ -51,15 +51,19 @@ from harness.addons.runbooks.stub_rules import list_missing_programs, suggest_st
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.problem_tags import NoLeader, ProblemKind, Unresponsive
 from harness.cluster.recording import Margin, MarkKind, Recording
 from harness.cluster.runs.pod_stops import PodStop
-from harness.cluster.runs.symptom import FAILED_SCRIPT, Symptom, with_symptom
+from harness.cluster.runs.symptom import ENDLESS_SCRIPT, FAILED_SCRIPT, NO_LEADER, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
 from harness.executors.ovsdb import run_directories
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.invariants import Grade, NoLostWrite, Violation
+from harness.invariants import Grade, Violation
+from harness.invariants.base import (
+    Reason,
+    RunNote,
+    find_violation_time,
+)
 from harness.invariants.damage import Damage, rate_damage
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.invariants.write_outage import WriteOutage
@@ -83,7 +87,7 @@ from harness.runner.explain.stalls import select_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
-from harness.util.tagged_text import find_tag, has_tag, keep_tags, tag
+from harness.util.tagged_text import find_tag, keep_tags, tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -189,8 +193,8 @@ class ScriptRun:
     """The command or check that made the script exit with an error. Only the interpreter knows it."""
     known_issues: KnownIssues = field(default_factory=KnownIssues, repr=False, compare=False)
     """The documented upstream bugs and limits that the run's events match, even if the run passed."""
-    selected_failure: str = ""
-    """The failure that :attr:`blame` must explain, or "" for the main one."""
+    selected_failure: Reason | None = None
+    """The failure that :attr:`blame` must explain, or None for the main one."""
     harmful_upgrade: RecordedRequest | None = None
     """A Helm upgrade whose effect is not simulated, but is known to cost quorum. Its ``what`` describes the harm."""
     helm_assumptions: tuple[Assumption, ...] = ()
@@ -219,9 +223,14 @@ class ScriptRun:
 
     @property
     def failures(self) -> tuple[str, ...]:
+        """The :attr:`problems`, formatted for reports."""
+        return tuple(map(str, self.problems))
+
+    @property
+    def problems(self) -> tuple[Reason, ...]:
         """The failures of the run: the cause if it is known, and then the symptoms, with the most severe first."""
         if self._cause:
-            return self._cause.description, *self._symptoms
+            return RunNote(self._cause.description), *self._symptoms
         # Report the harm before the exit or hang that it caused. After a fault, the order identifies the failure.
         if not self.has_injected_fault and (blame := self._attribute_harm()):
             return tuple(sorted(self._symptoms, key=lambda symptom: symptom != blame.failure))
@@ -232,10 +241,10 @@ class ScriptRun:
         """The recovery mistake that explains the failures. None unless the cluster was harmed in a fault-free run."""
         if self.mistake is None or self.has_injected_fault:
             return None
-        return None if all(has_tag(text, ProblemKind.SCRIPT_FAILED) for text in self._symptoms) else self.mistake
+        return None if all(map(_is_script_failure, self._symptoms)) else self.mistake
 
     @property
-    def _symptoms(self) -> tuple[str, ...]:
+    def _symptoms(self) -> tuple[Reason, ...]:
         return give_verdict(self._findings)[1]
 
     @property
@@ -243,18 +252,18 @@ class ScriptRun:
         if self.stopped:
             return RunFindings()
         if self.harmful_upgrade is not None:
-            return RunFindings(unsafe=(with_symptom(self.harmful_upgrade.what, "harmful upgrade"),))
+            return RunFindings(unsafe=(RunNote(self.harmful_upgrade.what, Symptom("harmful upgrade")),))
         end = self.judged.end
         violations = [problem for problem in end.violations if not self._is_part_of_recovery(problem)]
-        lost = [str(Violation(NoLostWrite.id, text)) for text in end.lost]
         if self.misled < math.inf:
-            earlier = [problem for problem in violations if _find_time(problem) <= self.misled]
+            earlier = [problem for problem in violations if find_violation_time(problem) <= self.misled]
             unsafe = [problem for problem in earlier if is_safety_violation(problem)]
-            return RunFindings(unsafe=(*lost, *unsafe) if unsafe else ())
-        problems = [*lost, *violations, *(problem for problem in end.problems if not self._is_left_by_stop(problem))]
+            return RunFindings(unsafe=(*end.lost, *unsafe) if unsafe else ())
+        problems: list[Reason] = [*end.lost, *violations]
+        problems += (problem for problem in end.problems if not self._is_left_by_stop(problem))
         if self.code is None and (problems or not self.has_injected_fault):
             # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
-            endless = tag("the script does not finish", ProblemKind.SCRIPT_FAILED, Symptom("endless script"))
+            endless = RunNote("the script does not finish", ENDLESS_SCRIPT)
             is_healthy = not end.problems  # Otherwise, the script probably waits for the member that is down.
             return RunFindings.from_problems([endless, *problems] if is_healthy else [*problems, endless])
         if not self.code:
@@ -262,14 +271,13 @@ class ScriptRun:
         is_expected = self.has_injected_fault or bool(self.refused)
         return RunFindings.from_problems(problems, stop=() if is_expected else (self._describe_exit(),))
 
-    def _is_part_of_recovery(self, violation: str) -> bool:
+    def _is_part_of_recovery(self, violation: Violation) -> bool:
         """Return whether ``violation`` only reports that a recovery replaced the servers, which it does on purpose."""
-        found = find_tag(violation, Violation)
-        if found is None or found.at is None or found.invariant not in _MEMBERSHIP_RULES:
+        if violation.at is None or violation.invariant not in _MEMBERSHIP_RULES:
             return False
-        return str(found.database) in self.leaderless_databases
+        return str(violation.database) in self.leaderless_databases
 
-    def _is_left_by_stop(self, problem: str) -> bool:
+    def _is_left_by_stop(self, problem: HealthProblem) -> bool:
         """Return whether the script may leave the health problem ``problem`` when it exits or waits after a fault.
 
         The operator can resume from a rebuilt database without a leader, or from a member whose removal has begun.
@@ -279,14 +287,12 @@ class ScriptRun:
             return False
         if self.has_failed_call and all(self.judged.end.leaders.values()):
             return True
+        if problem.symptom == NO_LEADER:
+            return str(problem.database) in self.leaderless_databases
         kicks = (kick for change in self.changes for kick in find_kicks(change, self.first))
-        return has_tag(
-            problem,
-            *(NoLeader(Database(name)) for name in self.leaderless_databases),
-            *(Unresponsive(kick.address) for kick in kicks),
-        )
+        return any(problem.symptom == Symptom.on(UNRESPONSIVE, kick.address) for kick in kicks)
 
-    def _describe_exit(self) -> str:
+    def _describe_exit(self) -> RunNote:
         text = f"the script exits with code {self.code} although no fault was injected"
         if self.failed_command is not None:
             text += f"; it fails at {describe_change(self.failed_command)[:MAX_QUOTED_OUTPUT]}"
@@ -296,7 +302,7 @@ class ScriptRun:
             text += f"; its last error is: {error[:MAX_QUOTED_OUTPUT]}"
         elif lines := self.output.strip().splitlines():
             text += f"; its last output is: {lines[-1].strip()[:MAX_QUOTED_OUTPUT]}"
-        return tag(text, ProblemKind.SCRIPT_FAILED, FAILED_SCRIPT)
+        return RunNote(text, FAILED_SCRIPT)
 
     @property
     def last_error(self) -> str:
@@ -311,18 +317,18 @@ class ScriptRun:
     @property
     def has_given_up(self) -> bool:
         """Whether the script's own exit with an error is the main failure, because it had done no damage before."""
-        return bool(self.code and self.failures) and has_tag(self.failures[0], ProblemKind.SCRIPT_FAILED)
+        return bool(self.code and self.problems) and _is_script_failure(self.problems[0])
 
     @property
     def has_harmed_cluster(self) -> bool:
         """Whether the cluster was harmed, as opposed to only the script failing."""
-        return any(not has_tag(failure, ProblemKind.SCRIPT_FAILED) for failure in self.failures)
+        return not all(map(_is_script_failure, self.problems))
 
     @property
     def outage(self) -> WriteOutage | None:
         """The excessive write stall of a run that otherwise passed, if there is one."""
         outages = self.judged.end.outages
-        return outages[0] if outages and not self.failures else None
+        return outages[0] if outages and not self.problems else None
 
     @property
     def event_log(self) -> tuple[tuple[float, str], ...]:
@@ -356,17 +362,17 @@ class ScriptRun:
     def blame(self) -> Blame | None:
         """The attribution of the first failure or of the stall, or None if the script did no harm."""
         if self._cause is not None:  # The description of a recovery mistake includes its fix.
-            return Blame(self._cause.description, self.changes[self._cause.change - 1])
+            return Blame(RunNote(self._cause.description), self.changes[self._cause.change - 1])
         if self.evidence is not None and self.outage is not None:
             stall = select_stall(self.judged.history, self.outage)
-            return attribute_stall(self.evidence, str(self.outage.violation), stall)
+            return attribute_stall(self.evidence, self.outage.violation, stall)
         return self._attribute_harm()
 
     def _attribute_harm(self) -> Blame | None:
         if self.harmful_upgrade is not None and self._symptoms:
             return Blame(self._symptoms[0], self.harmful_upgrade)
         symptoms = (self.selected_failure,) if self.selected_failure else self._symptoms
-        harm = [symptom for symptom in symptoms if not has_tag(symptom, ProblemKind.SCRIPT_FAILED)]
+        harm = [symptom for symptom in symptoms if not _is_script_failure(symptom)]
         if self.evidence is None or not harm:
             return None
         blame = attribute_failure(self.evidence, harm, has_finished=self.code == 0)
@@ -395,9 +401,13 @@ class ScriptRun:
     @property
     def verdict(self) -> tuple[Verdict, tuple[str, ...]]:
         """The verdict and its reasons, which are empty if the run passed. Unlike :attr:`failures`, a stall counts."""
+        verdict, problems = self._give_verdict()
+        return verdict, tuple(map(str, problems))
+
+    def _give_verdict(self) -> tuple[Verdict, tuple[Reason, ...]]:
         if self.outage is None:
-            return give_verdict(self._findings)[0], self.failures
-        return give_verdict(RunFindings(leftovers=(str(self.outage.violation),)))
+            return give_verdict(self._findings)[0], self.problems
+        return give_verdict(RunFindings(leftovers=(self.outage.violation,)))
 
     def describe_skipped_command(self, name: str = "") -> str:
         """Return the location and text of the first of :attr:`skipped_commands` of the script ``name``, or ""."""
@@ -412,12 +422,12 @@ class ScriptRun:
         history, recording = self.judged.history, self.judged.recording
         lowest = min(self.judged.lowest_tolerance.values(), default=0)
         end = self.judged.end
-        verdict, reasons = self.verdict
+        verdict, problems = self._give_verdict()
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
         return RunSummary(
             case=case,
             verdict=verdict,
-            reasons=reasons,
+            problems=problems,
             ends=(str(self.code),),
             stalls=stalls,
             northd_backoff=max(stalls) - max(map(history.without_backoff().longest_stall, DATABASES)),
@@ -438,10 +448,9 @@ NO_QUORUM_MARGINS = (None, *range(-9, 0))
 """The fault tolerance values that mean no quorum. None means that no server responds."""
 
 
-def _find_time(problem: str) -> float:
-    """Return the time of the violation ``problem``, or infinity if it was only found in the final state."""
-    violation = find_tag(problem, Violation)
-    return violation.at if violation is not None and violation.at is not None else math.inf
+def _is_script_failure(problem: Reason) -> bool:
+    """Return whether the script failed or did not terminate, which alone does not make the cluster unhealthy."""
+    return problem.symptom in (FAILED_SCRIPT, ENDLESS_SCRIPT)
 
 
 def _seconds_at_tolerance(recording: Recording, tolerances: Container[int | None]) -> float:

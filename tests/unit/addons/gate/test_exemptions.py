@@ -26,6 +26,7 @@ from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.worker_pool import never
 from tests.support.gate import SINGLE_RUN
+from tests.support.messages import build_reasons
 from tests.support.paths import RUNBOOKS_DIR
 
 FIRST, SECOND, THIRD = (f"kube-ovn-control-plane{number}" for number in ("", 2, 3))
@@ -34,7 +35,9 @@ THREE_MEMBERS = ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1)
 
 def build_stuck_run(case: Case, *roles: str, has_quorum: bool = False) -> RunSummary:
     moments = tuple(FaultContext(2, role) for role in roles)
-    run = RunSummary(case, Verdict.STUCK, ("P8: a member is missing",), ("stopped",), (0, 0), 0, 0, 0, (), "", 0)
+    run = RunSummary(
+        case, Verdict.STUCK, build_reasons("P8: a member is missing"), ("stopped",), (0, 0), 0, 0, 0, (), "", 0
+    )
     return replace(run, moments=moments, ends_without_quorum=not has_quorum)
 
 

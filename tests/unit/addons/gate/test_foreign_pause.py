@@ -16,6 +16,7 @@ from harness.rehearsal.control_run import explain_foreign_pause
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 from tests.support import step_lookup
+from tests.support.messages import build_reasons
 
 VARIANT = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
 
@@ -43,7 +44,7 @@ def test_pause_after_final_resume_is_exempt(late_pause: RunSummary) -> None:
 def test_pause_does_not_exempt_other_problem(late_pause: RunSummary) -> None:
     other = "P13: deployment/ovn-central was left with minReadySeconds 30 (originally 0)"
     assert explain_foreign_pause(late_pause)
-    assert not explain_foreign_pause(replace(late_pause, reasons=(*late_pause.reasons, other)))
+    assert not explain_foreign_pause(replace(late_pause, problems=build_reasons(*late_pause.problems, other)))
 
 
 @pytest.mark.parametrize("fault", ["1:before:foreign-pause", "23:during:operator-dies"])

@@ -52,7 +52,7 @@ from tests.support.cli import error_message, ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate import OLD_NODE, SINGLE_RUN, UPSTREAM, exported, upstream
 from tests.support.lint_samples import ADD_RUNBOOK
-from tests.support.messages import mentions
+from tests.support.messages import build_reasons, mentions
 from tests.support.paths import RUNBOOKS_DIR
 from tests.support.runbook_samples import SCRIPT
 
@@ -129,7 +129,7 @@ def test_gate_is_inconclusive_without_effective_runs(passed: GateResult) -> None
     for result, why in (
         (replace(passed, stages=without), "no injected fault had any effect"),
         (replace(passed, stages=without[1:]), "no fault-free run"),
-        (replace(passed, incomplete_reason=INTERRUPTED), "interrupted"),
+        (replace(passed, incomplete_reason=INTERRUPTED, is_interrupted=True), "interrupted"),
     ):
         assert result.verdict == INCONCLUSIVE
         first = format_gate_report([result])[0]
@@ -361,7 +361,7 @@ def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> No
     stale_member = "nb has 2 servers configured at 172.18.0.4, and all but one are stale members"
     for fault, is_exempt in (("wipe", True), ("crash", False)):
         case = replace(subject.case(variant), hits=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),))
-        stuck = replace(single_run.run(case), verdict=Verdict.STUCK, reasons=(stale_member,))
+        stuck = replace(single_run.run(case), verdict=Verdict.STUCK, problems=build_reasons(stale_member))
         (failure,) = group_failures([("faults", variant, stuck)])
         assert bool(find_single_fault_exemption(failure.shortest_run, "remove", Controls())) == is_exempt
 

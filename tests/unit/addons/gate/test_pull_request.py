@@ -73,8 +73,8 @@ STAGES = build_stages(
 
 
 def violate(*properties, case=CASE, **fields):
-    reasons = tuple(str(Violation(name, "details")) for name in properties)
-    return replace(succeed(case), **{"verdict": Verdict.UNSAFE, "reasons": reasons, "without": 40.0, **fields})
+    reasons = tuple(Violation(name, "details") for name in properties)
+    return replace(succeed(case), **{"verdict": Verdict.UNSAFE, "problems": reasons, "without": 40.0, **fields})
 
 
 def lose_quorum(case):
@@ -84,8 +84,8 @@ def lose_quorum(case):
 def stall(case, seconds=100.0):
     if case.hits:
         return succeed(case)
-    reason = str(WriteOutage(Database.SB, 0.0, seconds, 18.0, None).violation)
-    return replace(succeed(case), verdict=Verdict.STUCK, reasons=(reason,), stalls=(0.0, seconds))
+    violation = WriteOutage(Database.SB, 0.0, seconds, 18.0, None).violation
+    return replace(succeed(case), verdict=Verdict.STUCK, problems=(violation,), stalls=(0.0, seconds))
 
 
 def gate(simulate=succeed, simulate_base=succeed, *, seconds_per_run=1, budget=1000):
@@ -168,7 +168,7 @@ def test_every_format_shows_inherited_failure_with_replay(simulate):
         (violate("P2", without=63.0), False),
         (violate("P2", "P5"), False),
         (violate("P1", "P1"), False),
-        (violate("P2", leftovers=(str(Violation("P9", "details")),)), False),
+        (violate("P2", leftovers=(Violation("P9", "details"),)), False),
         (violate("P2", ends_without_quorum=True), False),
         (violate("P2", lowest=0), False),
         (violate("P2", stalls=(30.0, 100.0)), False),
@@ -330,7 +330,7 @@ def test_every_format_names_file_and_line_of_gap_before_and_after_approval(name)
 
 def test_incomplete_gate_is_neither_inherited_nor_approved():
     digest = approve(gate(stall)).approval_digest
-    for incomplete in (gate(budget=20), replace(gate(), incomplete_reason=INTERRUPTED)):
+    for incomplete in (gate(budget=20), replace(gate(), incomplete_reason=INTERRUPTED, is_interrupted=True)):
         result = replace(incomplete, subject=NEW, findings=(UNREACHED,))
         assert not approve(result).approval_digest
         assert approve(result, digest).verdict == INCONCLUSIVE

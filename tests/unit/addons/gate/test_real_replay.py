@@ -18,13 +18,14 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import stop_on_signals
 from tests.support.html_page import recording
+from tests.support.messages import build_reasons
 
 CASE = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"), ClusterSpec(versions=V1_13_OVS_3_1))
 Run = tuple[RunSummary, Recording]
 
 
 def make_run(verdict: Verdict, *reasons: str, stops_at: int = 0) -> Run:
-    summary = RunSummary(CASE, verdict, reasons, (), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
+    summary = RunSummary(CASE, verdict, build_reasons(*reasons), (), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
     steps = (RecordedStep(stops_at, "a step", (), 0.0, 1.0, "failed" if stops_at else "done"),)
     return summary, replace(recording(), attempts=(RecordedAttempt(steps, 26),))
 
@@ -43,7 +44,9 @@ def _servers_are_available(monkeypatch: pytest.MonkeyPatch) -> None:
 
 QUORUM = make_run(Verdict.UNSAFE, "P2: 80 s: nb: 1 of 2 servers run")
 INCOMPLETE = make_run(Verdict.STUCK, "L2: incomplete", stops_at=13)
-SCRIPT = replace(QUORUM[0], case=replace(CASE, wanted=PlanRequest("script", "run", "")), reasons=("lost",), lowest=-1)
+SCRIPT = replace(
+    QUORUM[0], case=replace(CASE, wanted=PlanRequest("script", "run", "")), problems=build_reasons("lost"), lowest=-1
+)
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from harness.cluster import Database
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import Verdict
 from tests.support.gate import exported, succeed
-from tests.support.messages import mentions
+from tests.support.messages import build_reasons, mentions
 
 (SUBJECT,) = built_in_subjects("guarded:remove", (3,))
 RELEASES = [profile.kube_ovn for profile in VERSION_PROFILES]
@@ -31,7 +31,7 @@ def run_gate(failing_release="", *, profiles=VERSION_PROFILES, subject=SUBJECT, 
     def simulate(case):
         cases.append(case)
         if case.spec.versions.kube_ovn == failing_release:
-            return replace(succeed(case), verdict=Verdict.STUCK, reasons=("P8: a member is missing",))
+            return replace(succeed(case), verdict=Verdict.STUCK, problems=build_reasons("P8: a member is missing"))
         return succeed(case)
 
     variants, _ = select_applicable_clusters(subject, profiles)

@@ -24,7 +24,7 @@ from harness.rehearsal.receipt import ALL, FIRST_ROUND, LESS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import Halted
 from tests.support.gate import succeed
-from tests.support.messages import numbers_in
+from tests.support.messages import build_reasons, numbers_in
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
@@ -69,7 +69,7 @@ ALL_RUNS = 2 + 28 + 4 * STEPS + 2
 
 
 def get_stuck(case: Case) -> RunSummary:
-    return replace(succeed(case), verdict=Verdict.STUCK, reasons=("P8: a member is missing",))
+    return replace(succeed(case), verdict=Verdict.STUCK, problems=build_reasons("P8: a member is missing"))
 
 
 def stall_at_first_steps(case: Case) -> RunSummary:

@@ -9,10 +9,9 @@ import pytest
 
 from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Database, Fact, ServerEntry, health
-from harness.cluster.problem_tags import NoLeader
 from harness.cluster.raft_status import render
+from harness.cluster.runs.symptom import NO_LEADER
 from harness.errors import BadInput
-from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (
     ADDRESSES,
@@ -61,7 +60,7 @@ def test_leader_is_inferred_from_follower_status(follower: str) -> None:
     report = view.report(Database.NB, "ctl-a")
     assert report is not None
     assert report.derived
-    assert not any(has_tag(problem, NoLeader(Database.NB)) for problem in health.leader_problems(view, Database.NB))
+    assert not any(problem.symptom == NO_LEADER for problem in health.leader_problems(view, Database.NB))
 
 
 def test_highest_term_determines_leader_if_followers_disagree() -> None:

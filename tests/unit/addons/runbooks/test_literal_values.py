@@ -19,12 +19,11 @@ from harness.addons.gate.subject import subjects_from_file
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution.script_run import INTERPRETED
 from harness.addons.runbooks.lint import ERROR, lint
-from harness.cluster.problem_tags import ProblemKind
+from harness.invariants.base import Violation, ViolationKind
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict
-from harness.util.tagged_text import has_tag, tag
-from tests.support.messages import mentions, numbers_in
+from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.paths import RUNBOOKS_DIR
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
@@ -159,12 +158,11 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
     case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
     assert case.wanted.node == "edge-b"
-    stuck = replace(
-        run, verdict=Verdict.STUCK, reasons=(tag("L2: stopped", ProblemKind.INCOMPLETE_RUN), *other_reasons)
-    )
+    stop = Violation("L2", "stopped", kind=ViolationKind.INCOMPLETE_RUN)
+    stuck = replace(run, verdict=Verdict.STUCK, problems=(stop, *build_reasons(*other_reasons)))
     if node == "edge-b":
         assert run.verdict is Verdict.STUCK
-        assert all(has_tag(reason, ProblemKind.INCOMPLETE_RUN) for reason in run.reasons)
+        assert all(problem.kind is ViolationKind.INCOMPLETE_RUN for problem in run.problems)
     (failure,) = group_failures([("faults", shape, stuck)])
     only_for_repair = find_single_fault_exemption(
         failure.shortest_run, "repair", NoControls()

@@ -21,6 +21,7 @@ from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
 from harness.cluster.client_history import History
 from harness.cluster.recording import Recording
+from harness.cluster.runs.symptom import HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
 from harness.runner.end_check import EndCheckResult
@@ -32,7 +33,7 @@ EMPTY_RECORDING = Recording("sim", "done", (), 0.0, 0.0, (), (), {})
 
 
 def make_run(problem: str = "", *, has_fault: bool = False, stopped: bool = False) -> ScriptRun:
-    end = EndCheckResult({}, {}, (problem,) if problem else (), (), ())
+    end = EndCheckResult({}, {}, (HealthProblem(problem, Symptom(problem)),) if problem else (), (), ())
     return ScriptRun(
         None if stopped else 0,
         "",

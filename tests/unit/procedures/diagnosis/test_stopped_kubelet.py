@@ -161,7 +161,7 @@ def test_refused_removal_of_other_member_advises_kubelet_restart(lab):
 
 def test_waiting_reason_names_leader_that_cannot_be_queried(lab):
     stop_kubelets(lab, LEADER)
-    assert [LEADER in problem for problem in health.all_problems(lab.view())] == [True, True]
+    assert [LEADER in problem.text for problem in health.all_problems(lab.view())] == [True, True]
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from harness.addons.lab.clock import Over
 from harness.addons.lab.shell.interpreter import Ended, Endless, Unknown
 from harness.addons.runbooks.execution.exports.shell import ExportShell
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
+from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import RestoreBackup, RollNextPod, RunCommand, Step
@@ -144,7 +145,7 @@ class _Operator(ABC):
         self._shell.output.clear()
         return output
 
-    def _wait_for(self, find_problem: Callable[[ClusterView], str | None], timeout: float) -> None:
+    def _wait_for(self, find_problem: Callable[[ClusterView], HealthProblem | str | None], timeout: float) -> None:
         try:
             self._session.wait(lambda: not find_problem(self._lab.view()), timeout, "")
         except WaitTimeout:
@@ -277,7 +278,7 @@ def _on_node(node: str, command: str) -> str:
     return shlex.join(["ssh", "-n", node, command])
 
 
-def _find_unhealthy(sentence: str, view: ClusterView) -> str | None:
+def _find_unhealthy(sentence: str, view: ClusterView) -> HealthProblem | str | None:
     """Return a reason to keep waiting for the server that ``sentence`` names, or else for the whole cluster."""
     if server := re.search(r"(\S*\d\S*) is a caught-up voter", sentence):
         is_voter = all(health.is_voter(view, database, server[1]) for database in DATABASES)
