@@ -154,7 +154,7 @@ def swap_with_faults(
 
 def command_calls(executor: LabExecutor) -> tuple[CommandCall, ...]:
     """Return each start of a command step so far, with its ``title``, its ``arguments`` and the time ``at``."""
-    return tuple(require_command_log(executor).calls)
+    return tuple(require_command_log(executor.command_runner).calls)
 
 
 def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[int], *, seconds: float = 0.0) -> None:
@@ -164,7 +164,7 @@ def set_command_results(executor: LabExecutor, title: str, exit_codes: Sequence[
     """
     if not exit_codes or not all(isinstance(code, int) for code in exit_codes):
         raise ValueError(f"exit_codes must have at least one integer, such as [1, 0], not {exit_codes!r}")
-    require_command_log(executor).set_results(title, exit_codes, seconds)
+    require_command_log(executor.command_runner).set_results(title, exit_codes, seconds)
 
 
 def non_exempt_violations(outcome: Outcome) -> list[Violation]:

@@ -69,7 +69,6 @@ from harness.rehearsal._control_cases import (
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
-from harness.rehearsal.faults.injection import INSTANT_INTERFERENCE
 from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import classify_problem, normalize_reason, violated_invariants
@@ -89,8 +88,6 @@ MAX_SECONDS_AWAITING_KICK = 60.0
 
 Any further delay is an avoidable risk, because the stopped member still counts towards the quorum size.
 """
-INDEPENDENT_INTERFERENCE = (catalogue.OperatorFault.KICKS, *INSTANT_INTERFERENCE)
-"""Actions of automation and other operators that can occur whether or not a procedure is running."""
 
 SECONDARY_VIOLATIONS = {"S15": ("S17", "S18", "P14")}
 """The invariants whose violation can follow from the violation of another invariant, by that invariant's ID.
@@ -226,7 +223,7 @@ class Controls:
     def _explain_operator_fault(self, summary: RunSummary) -> str:
         """Return which control run fails like this run with the fault of an operator or automation, or ""."""
         fault = summary.case.hits[0].trouble
-        if catalogue.get_fault(fault).hands not in INDEPENDENT_INTERFERENCE:
+        if not catalogue.get_fault(fault).interference.is_independent:
             return ""  # The other faults affect the running procedure, so they cannot occur without it.
         for control_case, state in _list_interference_controls(summary):
             if not _has_every_problem(self._run_once(control_case), summary):

@@ -69,7 +69,7 @@ def measure_exposure(case: Case) -> Exposure:
     """
     with closing(open_lab(case)) as lab:
         log = ToleranceLog(lab)
-        require_command_log(lab).are_slow = True
+        require_command_log(lab.command_runner).are_slow = True
 
         def watch(progress: Progress) -> None:
             if progress.kind == "started":

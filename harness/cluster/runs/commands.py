@@ -72,9 +72,8 @@ class CommandLog:
         return _SimulatedCommand(self._now, self._now() + seconds, code)
 
 
-def require_command_log(lab: object) -> CommandLog:
+def require_command_log(runner: CommandRunner | None) -> CommandLog:
     """Return a lab's command runner, which records the commands."""
-    runner = getattr(lab, "command_runner", None)
     if not isinstance(runner, CommandLog):
         raise TypeError("commands are recorded only in a lab")
     return runner

@@ -46,12 +46,6 @@ EXEC_METHODS = (
 )
 """The executor methods that change the cluster by running a command in a pod or on a node."""
 
-INSTANT_INTERFERENCE = (
-    *(OperatorFault.RESET, OperatorFault.HELM, OperatorFault.REINSTALL),
-    *(OperatorFault.TEMPLATE, OperatorFault.HOLDS, OperatorFault.LETS_GO),
-)
-"""Interference by automation or other operators that completes immediately."""
-
 OPERATOR_PAUSE_SECONDS = 600.0
 STALE_POLLS = 3
 SLOW_RESPONSE_SECONDS, SLOW_PERIOD_SECONDS = 15.0, 120.0
@@ -109,11 +103,11 @@ class InjectedFault:
     def has_no_effect(self) -> bool:
         """Return whether the fault has had no effect and can no longer have one.
 
-        The result is always False for operator faults that are not in :data:`INSTANT_INTERFERENCE`, because they can
-        take effect until the run ends.
+        The result is always False for an operator fault other than instant interference, because it can take effect
+        until the run ends.
         """
-        operator_fault = catalogue.get_fault(self.planned.trouble).hands
-        return not (self.changed or self._latent) and (operator_fault is None or operator_fault in INSTANT_INTERFERENCE)
+        fault = catalogue.get_fault(self.planned.trouble)
+        return not (self.changed or self._latent) and (fault.hands is None or fault.interference.is_instant)
 
     def had_effect(self) -> bool:
         return self.changed or any(self._lab.felt(fault) > before for fault, before in self._latent)
@@ -232,7 +226,7 @@ class FaultInjector(ExecutorWrapper):
         self._methods_losing_response = ()
         self._failing_call = None
         if self._has_faulty_command:
-            require_command_log(self._lab).clear_results()
+            require_command_log(self._lab.command_runner).clear_results()
         self._stale_views.clear()
         self._active_operator_faults.clear()
         self._pending_faults.clear()
@@ -571,7 +565,7 @@ class FaultInjector(ExecutorWrapper):
             return
         self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
         seconds = math.inf if fault.hands is OperatorFault.COMMAND_HANGS else 0.0
-        require_command_log(self._lab).set_results(self._command.title, [1], seconds)
+        require_command_log(self._lab.command_runner).set_results(self._command.title, [1], seconds)
         injected.changed = self._has_faulty_command = True
 
     def _disturb_next_call(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
