@@ -24,6 +24,7 @@ from harness.errors import OvnswapError
 from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.tape import Tape
+from harness.util.durations import format_clock
 
 if TYPE_CHECKING:
     from harness.executors.kind.installation import KindInstallation
@@ -129,13 +130,13 @@ def _create_progress_reporter(config: pytest.Config) -> Callable[[str], None]:
 
     def report(message: str) -> None:
         if terminal is not None:
-            minutes, seconds = divmod(int(time.monotonic() - started), 60)
+            elapsed = format_clock(int(time.monotonic() - started))
             with _suspend_capture(config):
                 terminal.ensure_newline()
                 # End the line on which pytest has printed a test's result character, such as ".".
                 if config.get_terminal_writer().width_of_current_line:
                     terminal.write_line("")
-                terminal.write_line(f"kind [{minutes}:{seconds:02}] {message}")
+                terminal.write_line(f"kind [{elapsed}] {message}")
                 terminal.flush()
 
     return report

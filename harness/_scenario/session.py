@@ -16,7 +16,7 @@ from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import MarkKind, Recording
-from harness.cluster.runs.explanation import Explanation, format_clock
+from harness.cluster.runs.explanation import Explanation
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
 from harness.invariants.base import (
@@ -31,6 +31,7 @@ from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, create_context
+from harness.util.durations import format_clock
 from harness.util.tagged_text import tag
 
 T = TypeVar("T")

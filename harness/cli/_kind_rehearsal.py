@@ -37,6 +37,7 @@ from harness.report import json_data
 from harness.report.rehearsal_parts import comparison as comparison_report
 from harness.report.wording import format_count
 from harness.runner.recorder import RunRecorder
+from harness.util.durations import format_rough_duration
 
 BACKEND = "kind"
 
@@ -196,7 +197,7 @@ def _predict_single_case(case: Case) -> Prediction:
 def _announce(predictions: Sequence[Prediction]) -> None:
     seconds = CLUSTER_SECONDS + sum(INSTALL_SECONDS + SLOWDOWN * prediction.seconds for prediction in predictions)
     print_message(
-        f"expected time: about {campaign.format_rough_duration(seconds)} for {format_count(len(predictions), 'case')}, "
+        f"expected time: about {format_rough_duration(seconds)} for {format_count(len(predictions), 'case')}, "
         "plus the time to download or build images"
     )
     for number, prediction in enumerate(predictions, 1):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from harness.cluster import Database
-from harness.cluster.runs.explanation import format_clock
 from harness.cluster.runs.symptom import WRITE_STALL, Symptom
 from harness.invariants.base import Violation
 from harness.invariants.liveness import Terminates
 from harness.invariants.procedure import WorstMargin
+from harness.util.durations import format_clock
 
 
 class WriteOutage(NamedTuple):

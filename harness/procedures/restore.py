@@ -23,7 +23,6 @@ from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
 from harness.procedures.diagnosis.conditions import size
 from harness.procedures.diagnosis.plan_checks import check_raft_health
-from harness.procedures.diagnosis.servers import format_duration
 from harness.procedures.notes.outage import add_stop_notes, describe_outage
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
@@ -34,6 +33,7 @@ from harness.procedures.recovery.plan_parts import check_installation
 from harness.procedures.recovery.resume_restore import plan_remaining_restore
 from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup, StageBackup, Step
 from harness.procedures.steps.restore import max_blocking_seconds
+from harness.util.durations import format_milliseconds
 from harness.util.phrases import count_noun
 
 OTHER_WRITERS_NOTE = (
@@ -275,5 +275,5 @@ def _describe_effect(database: Database, difference: RowDifference) -> Iterator[
 def _describe_age(last_transaction_at: datetime | None) -> str:
     if last_transaction_at is None:
         return "has an unknown age"
-    age = format_duration(max(0, int((datetime.now(UTC) - last_transaction_at).total_seconds())) * 1000)
+    age = format_milliseconds(max(0, int((datetime.now(UTC) - last_transaction_at).total_seconds())) * 1000)
     return f"is {age} old (last transaction: {last_transaction_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC)"

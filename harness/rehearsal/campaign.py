@@ -42,6 +42,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.rehearsal.worst_stalls import Stall
+from harness.util.durations import format_rough_duration
 from harness.util.signals import Halted, StopFlag, allow_interruption
 
 MAX_TRACED_FAILURES = 5
@@ -605,14 +606,6 @@ def _check_limit(request: RehearsalRequest, cases: RehearsalCases) -> None:
             why=why,
             todo=todo,
         )
-
-
-def format_rough_duration(seconds: float) -> str:
-    """Format a duration, for example as ``40 s``, ``12 min``, ``3 hours`` or ``9 days``."""
-    for size, unit in ((86400, "days"), (3600, "hours"), (60, "min")):
-        if seconds >= 2 * size:
-            return f"{seconds / size:.0f} {unit}"
-    return f"{seconds:.0f} s"
 
 
 def supported_faults(request: RehearsalRequest, listener: ProgressListener) -> tuple[NamedFault, ...]:

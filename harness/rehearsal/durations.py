@@ -14,6 +14,7 @@ from harness.executor import WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 from harness.procedures.switch_forecast import SwitchForecast, forecast_switch_restarts
+from harness.util.durations import format_clock_with_hours
 
 MAX_SIMULATED_MEMBERS = 9
 """The largest ovn-central cluster that is simulated. Larger ones would take too long."""
@@ -47,11 +48,11 @@ class Durations:
 
     def format_step_duration(self, number: int) -> str:
         """Format the duration of step ``number`` for a table."""
-        return format_clock(self.seconds[number - 1]) if number <= len(self.seconds) else "-"
+        return format_clock_with_hours(self.seconds[number - 1]) if number <= len(self.seconds) else "-"
 
     def format_step_end(self, number: int) -> str:
         """Format the time from the start of the plan to the end of step ``number``."""
-        return format_clock(sum(self.seconds[:number])) if number <= len(self.seconds) else "-"
+        return format_clock_with_hours(sum(self.seconds[:number])) if number <= len(self.seconds) else "-"
 
 
 UNKNOWN_DURATIONS = Durations()
@@ -164,18 +165,3 @@ def build_matching_spec(plan: Plan, view: ClusterView) -> ClusterSpec | None:
         down=tuple(name for name, host in nodes[: len(members)] if health.is_down(view, host)),
     )
     return with_installation(spec, view)
-
-
-def format_clock(seconds: float) -> str:
-    """Format a duration as ``4:05``, or as ``1:04:05`` if it is at least an hour."""
-    minutes, rest = divmod(round(seconds), 60)
-    hours, minutes = divmod(minutes, 60)
-    return f"{hours}:{minutes:02d}:{rest:02d}" if hours else f"{minutes}:{rest:02d}"
-
-
-def format_minutes(seconds: float) -> str:
-    """Format a duration such as ``4 minutes``. Round up, so that a run does not take longer than announced."""
-    minutes = max(1, -(-round(seconds) // 60))
-    if minutes < 120:
-        return f"{minutes} minute{'s' * (minutes > 1)}"
-    return f"{-(-minutes // 60)} hours"

@@ -13,7 +13,7 @@ from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import CONTROLLER, RollNextPod, SetEnv
 from harness.procedures.switch_forecast import forecast_switch_restarts
-from harness.rehearsal.durations import estimate_durations, format_minutes
+from harness.rehearsal.durations import estimate_durations
 from harness.report.exports.cluster_identity import ClusterIdentity
 from harness.report.exports.rollback import (
     CLUSTER_OPTIONS,
@@ -33,6 +33,7 @@ from harness.report.text import check_lines
 from harness.report.wording import format_lowest_tolerance, format_margin, subject
 from harness.report.wrapping import HELM_COMMAND
 from harness.runner.runner import can_roll_back, procedure_option
+from harness.util.durations import format_minutes
 from harness.util.quoting import clean
 
 _STALL_ADVICE = (

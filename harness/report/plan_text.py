@@ -23,7 +23,7 @@ from harness.procedures.steps import (
     SetEnv,
     Step,
 )
-from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, format_clock, format_minutes
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.exports.cluster_identity import ClusterIdentity
 from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
@@ -35,6 +35,7 @@ from harness.report.wording import (
     subject,
 )
 from harness.report.wrapping import WIDTH, wrap_command, wrap_text
+from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.quoting import clean
 
 STEP_HEADINGS = ("#", "TOLERATES", "SAFE", "TAKES", "ENDS", "STEP")
@@ -111,7 +112,9 @@ def summary_lines(
         first, last = indexes[0], indexes[-1]
         part, after = rows[first : last + 1], rows[last].after
         worst = {name: min(min(row.during[name], row.after[name]) for row in part) for name in after}
-        takes = format_clock(sum(durations.seconds[first : last + 1])) if last < len(durations.seconds) else "-"
+        takes = (
+            format_clock_with_hours(sum(durations.seconds[first : last + 1])) if last < len(durations.seconds) else "-"
+        )
         tolerates = format_tolerance(replace(rows[last], during=worst))
         cells.append((format_ranges(range(first + 1, last + 2)), tolerates, takes, f"{phase.title}: {phase.purpose}"))
     unsafe = [number for number, row in enumerate(rows, start=1) if not row.is_safe_point]

@@ -17,14 +17,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.damage import Damage, rate_damage
 from harness.procedures.plan import API_VERSION
-from harness.rehearsal.campaign import (
-    MAX_TRACED_FAILURES,
-    Rehearsal,
-    RehearsalCases,
-    RehearsalRequest,
-    ReplayArguments,
-    format_rough_duration,
-)
+from harness.rehearsal.campaign import MAX_TRACED_FAILURES, Rehearsal, RehearsalCases, RehearsalRequest, ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import (
@@ -58,6 +51,7 @@ from harness.report.tested_releases import format_releases, list_release_remarks
 from harness.report.uncopied_problems import format_uncopied, list_uncopied_remarks, serialize_uncopied
 from harness.report.wording import INCONCLUSIVE_OUTCOME, format_count
 from harness.util import compiled
+from harness.util.durations import format_rough_duration
 from harness.util.quoting import clean
 from harness.util.tagged_text import has_tag, keep_tags
 

@@ -16,10 +16,10 @@ from rich.text import Text
 
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
-from harness.rehearsal.durations import format_clock, format_minutes
 from harness.report.heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
+from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.quoting import clean
 
 STEPS_BEFORE, STEPS_AFTER = 2, 4
@@ -193,11 +193,12 @@ class LiveReporter(Reporter):
     def _footer(self) -> Iterator[tuple[str, str]]:
         now, number = self._clock(), self._current
         running = self._states[number] == "running"
-        expected = f", usually {format_clock(self._seconds[number])}" if number < len(self._seconds) else ""
-        elapsed = f" for {format_clock(now - self._step_start_time)}{expected}" if running else ""
+        expected = f", usually {format_clock_with_hours(self._seconds[number])}" if number < len(self._seconds) else ""
+        elapsed = f" for {format_clock_with_hours(now - self._step_start_time)}{expected}" if running else ""
+        total = format_clock_with_hours(now - self._start_time)
         yield (
             "now",
-            f"step {number + 1} of {len(self._titles)}{elapsed}; {format_clock(now - self._start_time)} in total",
+            f"step {number + 1} of {len(self._titles)}{elapsed}; {total} in total",
         )
         waiting = self._waiting or (self._done_when[number] if running and number < len(self._done_when) else "")
         yield "waiting", waiting

@@ -10,6 +10,7 @@ from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.steps import Step
+from harness.util.durations import format_clock
 from harness.util.quoting import clean
 
 INCONCLUSIVE_OUTCOME = "inconclusive"
@@ -25,8 +26,7 @@ def format_violation(reason: str) -> str:
     match = re.fullmatch(r"([SPLMC]\d+): (?:(\d+) s: )?(?:operator: )?(.*)", clean(reason))
     if match is None:
         return clean(reason)
-    minutes, seconds = divmod(int(match[2] or 0), 60)
-    when = f"at {minutes}:{seconds:02d}, " if match[2] else ""
+    when = f"at {format_clock(int(match[2]))}, " if match[2] else ""
     return f"{match[3]} ({when}{match[1]})"
 
 

@@ -33,8 +33,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import campaign, is_cancelled
-from harness.report.page.svg import format_time
 from harness.report.switch_text import format_run_restarts, serialize_restarts
+from harness.util.durations import format_signed_clock
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word
@@ -490,7 +490,7 @@ def _format_cause_context(cause: RecordedRequest, outcome: ControllerRun) -> Ite
     steps = [step for step in outcome.event_steps if step[0] <= context[0].at][-1:]
     steps += [step for step in outcome.event_steps if context[0].at < step[0] <= context[-1].at]
     lines = sorted([*((when, " ", f"(event: {message})") for when, message in steps), *lines], key=lambda line: line[0])
-    return (f"{mark} {format_time(when)} {clean(message)}" for when, mark, message in lines)
+    return (f"{mark} {format_signed_clock(when)} {clean(message)}" for when, mark, message in lines)
 
 
 def _report_data(

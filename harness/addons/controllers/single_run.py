@@ -41,8 +41,8 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
-from harness.report.page.svg import format_time
 from harness.runner.evaluation import StallLimit
+from harness.util.durations import format_signed_clock
 from harness.util.phrases import count_noun
 
 WARM_UP_SECONDS = 60.0
@@ -585,7 +585,7 @@ def _describe_last_change(changes: Sequence[RecordedRequest], until: float) -> s
         (change for change in changes if change.at <= until),
         key=lambda change: (not _is_unrelated_change(change), change.at),
     )
-    return f"{abbreviate(earlier[-1].what)}, at {format_time(earlier[-1].at)}" if earlier else "none"
+    return f"{abbreviate(earlier[-1].what)}, at {format_signed_clock(earlier[-1].at)}" if earlier else "none"
 
 
 def _is_unrelated_change(request: RecordedRequest) -> bool:
@@ -630,7 +630,7 @@ class _RequestTracker:
         if fault == "stale":
             lab.server.objects.delay_watches(STALE_WATCH_SECONDS)
             self._stale_description = (
-                f"the controller's watches had been stale since {format_time(request.at)}, when {ready}"
+                f"the controller's watches had been stale since {format_signed_clock(request.at)}, when {ready}"
             )
         elif fault in SERVER_FAULTS and (pair := lab.cluster.view().leader(Database.NB)):
             lab.cluster.inject(Fault(FaultKind.CRASH if fault == "crash" else FaultKind.PARTITION, (pair[0],)))

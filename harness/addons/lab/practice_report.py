@@ -14,10 +14,10 @@ from harness.addons.lab.sandbox.unsupported import assess_unsupported
 from harness.cluster import DATABASES
 from harness.cluster.recording import RecordedAttempt, RecordedStep
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
-from harness.report.page.svg import format_time
 from harness.report.run_outcome import client_lines, end_lines, summary_table
 from harness.report.switch_text import format_run_restarts
 from harness.report.wording import INCONCLUSIVE_OUTCOME, format_margin
+from harness.util.durations import format_signed_clock
 from harness.util.quoting import clean
 
 STALL_THRESHOLD = 10.0
@@ -93,7 +93,7 @@ def summary_lines(
             cause = f"; preceding {last[1]}: {abbreviate(last[0].text)}" if last is not None else ""
             output.append(
                 f"STALL:   {database} accepted no writes for {ended - started:.0f} s, "
-                f"starting at {format_time(started)}{cause}"
+                f"starting at {format_signed_clock(started)}{cause}"
             )
     output += client_lines(result.history, result.end)
     worst = ", ".join(f"{name} {format_margin(value)}" for name, value in result.lowest_tolerance.items())
@@ -120,7 +120,7 @@ def build_report(
     recording = replace(result.recording, attempts=(RecordedAttempt(steps, len(steps), ""),))
     first, *rest = summary_lines(result, commands)
     rows = tuple(
-        (format_time(entry.at), abbreviate(entry.text) if entry.is_read_only else clean(entry.text))
+        (format_signed_clock(entry.at), abbreviate(entry.text) if entry.is_read_only else clean(entry.text))
         for entry in commands
     )
     heading = (recording.verdict, "open") if recording.verdict == INCONCLUSIVE_OUTCOME else None

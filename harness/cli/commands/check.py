@@ -39,9 +39,10 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning.step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
 from harness.rehearsal import receipt
-from harness.rehearsal.durations import estimate_durations, format_minutes
+from harness.rehearsal.durations import estimate_durations
 from harness.report.text import format_checklist, go_conditions
 from harness.report.wording import format_lowest_tolerance
+from harness.util.durations import format_minutes
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

@@ -6,13 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
+from harness.util.durations import format_clock
 from harness.util.quoting import clean
-
-
-def format_clock(seconds: float) -> str:
-    """Format a time on the executor's clock as minutes and seconds, for example 75 as ``1:15``."""
-    minutes, rest = divmod(max(0, round(seconds)), 60)
-    return f"{minutes}:{rest:02d}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from harness.cluster import CENTRAL, ClusterView, Database, Fact, MemberStatus, 
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.cluster.status_precedence import RESTARTED_EMPTY
+from harness.util.durations import format_milliseconds
 
 DOWN_AFTER_MS = 60_000
 """The milliseconds without a message after which a server counts as down. An election or a restart takes less."""
@@ -137,14 +138,6 @@ def quorum_size(servers: tuple[ConfiguredServer, ...]) -> int:
     return majority(len(servers)) if servers else 1
 
 
-def format_duration(milliseconds: int) -> str:
-    """Format a duration in the largest unit that fits twice: ``266 ms``, ``41 s``, ``3 h``, ``113 days``."""
-    for unit, size in (("days", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000)):
-        if milliseconds >= 2 * size:
-            return f"{milliseconds // size} {unit}"
-    return f"{milliseconds} ms"
-
-
 def describe_last_contact(server: ConfiguredServer) -> str:
     """Return a phrase that describes the evidence that the server is unresponsive."""
     if server.replaced:
@@ -153,4 +146,4 @@ def describe_last_contact(server: ConfiguredServer) -> str:
         return f"{server.name}: {RESTARTED_EMPTY}"
     if server.last_contact_ms is None:
         return f"{server.name}: no response"
-    return f"{server.name}: last heard from {format_duration(server.last_contact_ms)} ago"
+    return f"{server.name}: last heard from {format_milliseconds(server.last_contact_ms)} ago"

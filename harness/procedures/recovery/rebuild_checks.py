@@ -12,12 +12,12 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.procedures import recover_split
 from harness.procedures.advice_tags import Advice, NeedsAccess
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.servers import format_duration
 from harness.procedures.recover_errors import recommend_apply, request_node_files
 from harness.procedures.recovery.decisions import NewCluster
 from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.plan_parts import check_installation
+from harness.util.durations import format_milliseconds
 from harness.util.phrases import join_names
 from harness.util.tagged_text import tag
 
@@ -130,7 +130,7 @@ def _describe_source(view: ClusterView, loss: DatabaseLoss, source_node: Node) -
     lost_ids = {sid for sid, _ in loss.missing}
     lost_entries = [entry for entry in status.servers if entry.sid4 in lost_ids] if status is not None else []
     last_contact_ms = min((entry.last_msg_ms for entry in lost_entries if entry.last_msg_ms is not None), default=None)
-    since = f" ({format_duration(last_contact_ms)} ago)" if last_contact_ms is not None else ""
+    since = f" ({format_milliseconds(last_contact_ms)} ago)" if last_contact_ms is not None else ""
     yield (
         f"{loss.database}: the copy on {source_node.name} ends at log entry {copy.index}. Unless that node was the "
         f"leader, writes after its last contact with the other members{since} are lost"

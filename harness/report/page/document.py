@@ -16,9 +16,9 @@ from harness.cluster.event_tags import is_step_start
 from harness.cluster.recording import MarkKind, Recording
 from harness.report.page.grid import Grid
 from harness.report.page.spacetime import draw_diagrams
-from harness.report.page.svg import format_time
 from harness.report.page.timeline import MIN_STALL_SECONDS, configuration_intervals, draw_timeline
 from harness.report.wording import format_violation
+from harness.util.durations import format_signed_clock
 from harness.util.quoting import clean
 
 STOPPED_ON_REQUEST = "stopped on request"
@@ -195,15 +195,17 @@ def _build_panel(shown: DisplayedRecording) -> Panel:
     ):
         marks = list(group)
         if are_steps and len(marks) > 2:
-            event_log.append((format_time(at), marks[0].kind.value, clean(f"{marks[0].words} ... {marks[-1].words}")))
+            event_log.append(
+                (format_signed_clock(at), marks[0].kind.value, clean(f"{marks[0].words} ... {marks[-1].words}"))
+            )
         else:
-            event_log += [(format_time(at), mark.kind.value, clean(mark.words)) for mark in marks]
+            event_log += [(format_signed_clock(at), mark.kind.value, clean(mark.words)) for mark in marks]
     members, leaders, stalls = (list[tuple[str, ...]]() for _ in range(3))
     for database in DATABASES:
         lanes = [lane for lane in recording.server_timelines if lane.database is database]
         for start, _, state in configuration_intervals(lanes, recording.ended):
             names = ", ".join(recording.node_names.get(host, host) for host in state.members)
-            members.append((str(database), format_time(start), str(len(state.members)), names))
+            members.append((str(database), format_signed_clock(start), str(len(state.members)), names))
         elected = [
             (state, lane.node)
             for lane in lanes
@@ -211,9 +213,9 @@ def _build_panel(shown: DisplayedRecording) -> Panel:
             if state.role == "leader" and (previous is None or previous.role != "leader" or previous.term != state.term)
         ]
         for state, node in sorted(elected, key=lambda pair: pair[0].at):
-            leaders.append((str(database), format_time(state.at), node, str(state.term), state.sid))
+            leaders.append((str(database), format_signed_clock(state.at), node, str(state.term), state.sid))
         for start, end in history.stalls(database, MIN_STALL_SECONDS) if history is not None else ():
-            stalls.append((str(database), format_time(start), f"{end - start:.1f} s"))
+            stalls.append((str(database), format_signed_clock(start), f"{end - start:.1f} s"))
     tables = (
         Table("Membership according to the leader", ("database", "since", "members", "nodes"), tuple(members)),
         Table("Leaders", ("database", "elected at", "node", "term", "server"), tuple(leaders)),
@@ -234,5 +236,5 @@ def _load_template() -> jinja2.Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters.update(clock=format_time, said=format_violation, split_commands=_COMMAND_IN_TEXT.split)
+    environment.filters.update(clock=format_signed_clock, said=format_violation, split_commands=_COMMAND_IN_TEXT.split)
     return environment.get_template("page.html.j2")

@@ -82,10 +82,3 @@ class TimeScale:
         while at <= self.ended:
             yield at
             at += step
-
-
-def format_time(seconds: float) -> str:
-    """Format seconds as minutes and seconds, for example 75 as ``1:15``."""
-    sign = "-" if seconds < 0 else ""
-    whole = abs(round(seconds))
-    return f"{sign}{whole // 60}:{whole % 60:02d}"

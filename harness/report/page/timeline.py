@@ -10,9 +10,10 @@ from markupsafe import Markup
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.recording import MarkKind, Recording, ServerState, ServerTimeline
-from harness.report.page.svg import TimeScale, box, element, format_time, group, line, svg_root, text
+from harness.report.page.svg import TimeScale, box, element, group, line, svg_root, text
 from harness.report.wording import format_count
 from harness.runner.write_probe import probe_failure
+from harness.util.durations import format_signed_clock
 
 T = TypeVar("T")
 
@@ -49,7 +50,7 @@ class _Chart:
         bars = []
         for step in self._run.steps:
             left, right = self._x(step.started), self._x(step.ended if step.ended is not None else self._end_time)
-            description = f"step {step.number}: {step.title}: {step.outcome}, {format_time(step.started)}"
+            description = f"step {step.number}: {step.title}: {step.outcome}, {format_signed_clock(step.started)}"
             width = max(right - left, 2.0)
             bars.append(box(left, self._y, width, BAR_HEIGHT, f"step {step.outcome}", description))
             if width > CHARACTER_WIDTH * len(str(step.number)) + 4:
@@ -60,7 +61,7 @@ class _Chart:
         for mark in self._run.marks:
             if mark.kind in kinds:
                 at = self._x(mark.at)
-                title = element("title", f"{format_time(mark.at)} {mark.words}")
+                title = element("title", f"{format_signed_clock(mark.at)} {mark.words}")
                 points = f"{at - 5:.1f},{self._y} {at + 5:.1f},{self._y} {at:.1f},{self._y + 11}"
                 flags.append(element("polygon", title, points=points, class_=kinds[mark.kind]))
         if flags:
@@ -68,7 +69,7 @@ class _Chart:
         for database in DATABASES:
             self._draw_database(database)
         self._y += 4
-        ticks = [(self._x(at), format_time(at)) for at in self._x.ticks()]
+        ticks = [(self._x(at), format_signed_clock(at)) for at in self._x.ticks()]
         self._parts[:0] = [line(x, 4, x, self._y, "grid") for x, _ in ticks]
         times = [text(x, self._y + 14, at, "small", text_anchor="middle") for x, at in ticks]
         self._add_row("minutes:seconds", *times, class_="name small")
@@ -94,7 +95,7 @@ class _Chart:
         for start, end, state in configuration_intervals(lanes, self._end_time):
             left, width = self._x(start), self._x(end) - self._x(start)
             names = ", ".join(self._run.node_names.get(host, host) for host in state.members)
-            tooltip = f"from {format_time(start)}: {format_count(len(state.members), 'member')}: {names}"
+            tooltip = f"from {format_signed_clock(start)}: {format_count(len(state.members), 'member')}: {names}"
             bars.append(box(left, self._y, width, BAR_HEIGHT, "members", tooltip))
             if width > 12:
                 bars.append(text(left + 4, self._y + 12, str(len(state.members)), "on"))
@@ -115,7 +116,7 @@ class _Chart:
             role_text = state.role or "unresponsive"
             tooltip = (
                 f"{lane.node}: {role_text}{f', term {state.term}, server {state.sid}' if state.role else ''}, "
-                f"{format_time(start)}"
+                f"{format_signed_clock(start)}"
             )
             yield box(left, self._y, width, BAR_HEIGHT, f"role {role}", tooltip)
             term_label = f"♛ {state.term}" if role == "leader" else str(state.term) if role == "candidate" else ""
@@ -142,12 +143,12 @@ class _Chart:
             width = max(self._x(end) - left, 1.5)
             if tolerated is None:
                 marks.append(
-                    box(left, zero, width, SERVER_HEIGHT, "unknown", f"{format_time(start)}: quorum is unknown")
+                    box(left, zero, width, SERVER_HEIGHT, "unknown", f"{format_signed_clock(start)}: quorum is unknown")
                 )
             elif tolerated < 0:
-                marks.append(box(left, zero, width, height, "below", f"{format_time(start)}: no quorum"))
+                marks.append(box(left, zero, width, height, "below", f"{format_signed_clock(start)}: no quorum"))
             else:
-                tooltip = f"{format_time(start)}: failures tolerated: {tolerated}"
+                tooltip = f"{format_signed_clock(start)}: failures tolerated: {tolerated}"
                 height = max(height, 5.0)  # Draw a thin bar for zero tolerance, which would otherwise be invisible.
                 marks.append(box(left, zero - height - 1, width, height + 2, f"above m{min(tolerated, 2)}", tooltip))
         self._add_row("failures tolerated", *marks, height=(top - bottom) * SERVER_HEIGHT + 14)
@@ -167,7 +168,7 @@ class _Chart:
         ]
         for start, end in history.stalls(database, MIN_STALL_SECONDS):
             left, width = self._x(start), self._x(end) - self._x(start)
-            tooltip = f"{format_time(start)}: no write was acknowledged for {end - start:.1f} s"
+            tooltip = f"{format_signed_clock(start)}: no write was acknowledged for {end - start:.1f} s"
             marks.append(box(left, self._y, width, BAR_HEIGHT, "stalled", tooltip))
             label = f"{end - start:.0f} s"
             if width > CHARACTER_WIDTH * len(label) + 4:

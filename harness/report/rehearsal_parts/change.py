@@ -8,13 +8,13 @@ from harness.cluster.recording import Recording
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Backup
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.durations import format_clock, format_minutes
 from harness.rehearsal.single_run import RunSummary
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.plan_markdown import format_rollback, format_workload_impact
 from harness.report.plan_text import format_ranges, format_tolerance
 from harness.report.rehearsal_plan import step_rows
+from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -38,7 +38,7 @@ def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, base
     rows, without_quorum = list[tuple[str, ...]](), set[int]()
     for index, (forecast, cells) in enumerate(zip(plan.forecast(view), step_rows(rehearsal, plan.steps), strict=True)):
         number, tried, title = cells
-        takes = format_clock(seconds[index + 1]) if index + 1 in seconds else "-"
+        takes = format_clock_with_hours(seconds[index + 1]) if index + 1 in seconds else "-"
         rows.append((number, title, takes, format_tolerance(forecast), tried))
         if min(*forecast.during.values(), *forecast.after.values()) < 0:
             without_quorum.add(index)

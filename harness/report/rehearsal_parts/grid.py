@@ -11,9 +11,10 @@ from harness.rehearsal.cell_results import WORST_FIRST, CellResults
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
 from harness.rehearsal.single_run import Verdict
 from harness.report.page.grid import Grid, GridCell, GridRow
-from harness.report.rehearsal_parts.results import OUTCOME_NAMES, describe_hit, format_seconds
+from harness.report.rehearsal_parts.results import OUTCOME_NAMES, describe_hit
 from harness.report.rehearsal_text import replay_command
 from harness.report.wording import format_violation
+from harness.util.durations import format_seconds
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 

@@ -17,6 +17,7 @@ from harness.report.rehearsal_text import (
     replay_command,
 )
 from harness.report.wording import format_violation
+from harness.util.durations import format_seconds
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -89,11 +90,6 @@ def describe_hit(hit: PlannedFault) -> str:
 
 def describe_fault(name: str) -> str:
     return SELECTABLE_FAULTS[name].words if name in SELECTABLE_FAULTS else "no fault"
-
-
-def format_seconds(seconds: float) -> str:
-    """Format a duration in whole seconds. A short interruption is not rounded to zero."""
-    return "less than 1 s" if 0 < seconds <= 0.5 else f"{seconds:,.0f} s"
 
 
 def _runs_table(rehearsal: Rehearsal) -> Table:

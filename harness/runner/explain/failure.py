@@ -11,7 +11,7 @@ from harness.cluster import Database
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.cluster.problem_tags import ProblemKind
-from harness.cluster.runs.explanation import Explanation, format_clock
+from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.quorum import QuorumSample
 from harness.errors import Refused, WaitTimeout
 from harness.invariants import Violation
@@ -34,6 +34,7 @@ from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import select_stall
 from harness.runner.explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
+from harness.util.durations import format_clock, format_positive_seconds
 from harness.util.tagged_text import has_tag
 
 MAX_EVENTS = 7
@@ -297,8 +298,8 @@ def describe_quorum_loss(database: Database, at: float, recovered_at: float | No
     """Describe the start and duration of a quorum loss. ``recovered_at`` is None if it lasted until ``ended``."""
     start = f"{database} lost quorum at {format_clock(at)}"
     if recovered_at is None:
-        return f"{start}, and still had none {_format_duration(ended - at)} later"
-    return f"{start}, for {_format_duration(recovered_at - at)}"
+        return f"{start}, and still had none {format_positive_seconds(ended - at)} later"
+    return f"{start}, for {format_positive_seconds(recovered_at - at)}"
 
 
 def _describe_reason(stop: Stop) -> str:
@@ -319,7 +320,3 @@ def _describe_reruns(stops: Sequence[Stop]) -> str:
 def select_events(events: Sequence[Event]) -> tuple[Event, ...]:
     """Return the latest of ``events`` in chronological order, without duplicates."""
     return tuple(sorted(dict.fromkeys(events), key=lambda event: event[0])[-MAX_EVENTS:])
-
-
-def _format_duration(seconds: float) -> str:
-    return f"{seconds:.0f} s" if seconds >= 1 else "less than 1 s"

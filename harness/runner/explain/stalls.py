@@ -8,8 +8,8 @@ from harness.cluster import ClusterView, Database
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.client_history import History
 from harness.cluster.names import CONTROLLER
-from harness.cluster.runs.explanation import format_clock
 from harness.invariants.write_outage import WriteOutage
+from harness.util.durations import format_clock
 
 
 class Stall(NamedTuple):

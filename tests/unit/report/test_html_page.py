@@ -12,9 +12,10 @@ from harness.cluster.recording import Margin, MarkKind, ServerState, ServerTimel
 from harness.cluster.runs.explanation import Explanation, StepReference
 from harness.report.page import DisplayedRecording, ReportRun, Table, render
 from harness.report.page.spacetime import draw_diagrams
-from harness.report.page.svg import TimeScale, element, format_time
+from harness.report.page.svg import TimeScale, element
 from harness.report.page.timeline import LABEL_COLUMN_WIDTH, WIDTH, chart_end, configuration_intervals, draw_timeline
 from harness.report.wording import format_violation
+from harness.util.durations import format_signed_clock
 from tests.support.html_page import A, B, Reader, page, recording
 from tests.support.messages import mentions
 
@@ -174,7 +175,7 @@ def test_report_renders_empty_recording() -> None:
     [(0, "0:00"), (59.4, "0:59"), (59.6, "1:00"), (600, "10:00"), (-5, "-0:05"), (3723, "62:03")],
 )
 def test_format_time_shows_minutes_and_seconds(seconds: float, expected: str) -> None:
-    assert format_time(seconds) == expected
+    assert format_signed_clock(seconds) == expected
 
 
 def test_time_scale_has_few_round_ticks() -> None:

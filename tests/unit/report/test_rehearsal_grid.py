@@ -21,7 +21,8 @@ from harness.rehearsal.statistics import RehearsalTally
 from harness.report.page import render
 from harness.report.page.grid import Grid, GridCell
 from harness.report.rehearsal_parts.grid import build_grid
-from harness.report.rehearsal_parts.results import OUTCOME_NAMES, format_seconds
+from harness.report.rehearsal_parts.results import OUTCOME_NAMES
+from harness.util.durations import format_seconds
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, mentions

@@ -5,12 +5,13 @@ from __future__ import annotations
 import pytest
 
 from harness.procedures.request import PlanRequest
-from harness.rehearsal.campaign import RehearsalCases, RehearsalRequest, ReplayArguments, format_rough_duration
+from harness.rehearsal.campaign import RehearsalCases, RehearsalRequest, ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.rehearsal_text import attributed_failure_lines, estimate_lines, fault_table, group_by_fault_type
+from harness.util.durations import format_rough_duration
 from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane3"

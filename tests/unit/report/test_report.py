@@ -28,7 +28,7 @@ from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowSta
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
-from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations, format_clock, format_minutes
+from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
 from harness.report import terminal, text
 from harness.report.exports.rollback import find_rollbacks
 from harness.report.plan_commands import step_command_lines, step_commands
@@ -43,6 +43,7 @@ from harness.report.wording import format_margins
 from harness.report.wrapping import wrap_command, wrap_if_prose
 from harness.runner import Progress
 from harness.runner.end_check import EndCheckResult
+from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.quoting import clean, restrict_to_node
 from tests.support.messages import mentions, numbers_in
 from tests.support.pseudo_terminal import TerminalProgram
@@ -336,7 +337,7 @@ def test_colorized_plan_is_unchanged_at_any_terminal_width(width: int) -> None:
 
 
 def test_durations_are_formatted_as_clock_and_as_words() -> None:
-    assert (format_clock(65.4), format_clock(3661)) == ("1:05", "1:01:01")
+    assert (format_clock_with_hours(65.4), format_clock_with_hours(3661)) == ("1:05", "1:01:01")
     assert (format_minutes(20), format_minutes(61), format_minutes(3 * 3600 + 1)) == (
         "1 minute",
         "2 minutes",

@@ -25,7 +25,7 @@ from harness.procedures.diagnosis.failing_pods import (
     quote,
     with_cause,
 )
-from harness.procedures.diagnosis.servers import format_duration
+from harness.util.durations import format_milliseconds
 from harness.util.phrases import count_noun
 from harness.util.tagged_text import tag
 
@@ -62,7 +62,7 @@ def _describe(view: ClusterView, items: Sequence[Evidence]) -> str:
     item = max(reversed(items), key=lambda item: (item.message.severity, bool(item.message.meaning), item.is_recent))
     node = next((pod.node for pod in view.pods_of(CENTRAL) if pod.name == item.pod), None)
     kind = "an error" if item.message.severity is Severity.ERROR else "an abnormal message"
-    when = "at an unknown time" if item.age is None else f"{format_duration(int(max(item.age, 0) * 1000))} ago"
+    when = "at an unknown time" if item.age is None else f"{format_milliseconds(int(max(item.age, 0) * 1000))} ago"
     more = f" (and {count_noun(len(items) - 1, 'other message')})" if len(items) > 1 else ""
     origin = f"{CENTRAL} on {node}" if node else item.place
     problem = f"{origin} reported {kind} {when}{more}"

@@ -25,13 +25,13 @@ from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
     configured_servers,
     describe_last_contact,
-    format_duration,
     is_missing_from_input,
     pods_are_listed,
     quorum_size,
 )
 from harness.procedures.diagnosis.stray_servers import find_joining_servers
 from harness.procedures.steps.command_lines import query_all_statuses
+from harness.util.durations import format_milliseconds
 from harness.util.phrases import join_names
 
 
@@ -261,7 +261,7 @@ def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
             heard = (
                 ""
                 if leader.last_contact_ms is None
-                else f" (last message {format_duration(leader.last_contact_ms)} ago)"
+                else f" (last message {format_milliseconds(leader.last_contact_ms)} ago)"
             )
             seen = f"the status of the {database} leader on {leader.name}{heard} is missing"
             evidence = f"{database} status of {name}: Leader: {leader.entry.nickname}{heard}"
