@@ -13,11 +13,12 @@ backends. Time advances only in ``wait`` and ``sleep``, and planned faults are i
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from harness.cluster import DATABASES
+from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
 if TYPE_CHECKING:
@@ -44,6 +45,8 @@ class Reply:
 
     code: int
     text: str
+    installed: InstalledCluster | None = field(default=None, compare=False, repr=False, kw_only=True)
+    """The Raft cluster that the command has bootstrapped, if any."""
 
     @property
     def ok(self) -> bool:

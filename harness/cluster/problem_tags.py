@@ -10,7 +10,5 @@ class ProblemKind(Enum):
 
     CAUSE_IN_LOG = auto()
     """A pod is not Ready, and ``Pod.reason`` includes the cause that was found in the pod's log."""
-    NOT_QUERIED = auto()
-    """Servers were not queried, and are assumed to be up because other servers have heard from them."""
     DATABASE_DELETED = auto()
     """Kube-OVN's leader checker deleted a database file, because NODE_IPS lists more servers than the cluster has."""

@@ -5,6 +5,7 @@ Times are seconds on the executor's clock. Only changes are stored, so idle peri
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
@@ -54,7 +55,7 @@ class Margin:
 class RecordedStep:
     """An executed step, with its exact commands, its reply and its outcome (done, skipped, failed or begun).
 
-    ``step`` is the name of the step's class.
+    ``step`` is the name of the step's class. ``ports`` is the JSON data of a check for outdated ports.
     """
 
     number: int
@@ -65,6 +66,7 @@ class RecordedStep:
     outcome: str = "begun"
     reply: str = ""
     step: str = ""
+    ports: Mapping[str, object] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

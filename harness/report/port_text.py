@@ -7,10 +7,9 @@ from typing import Any
 
 from harness.cluster.recording import RecordedStep
 from harness.procedures.plan import Plan
-from harness.procedures.steps.ports import PortReport, RemoveOutdatedPorts
+from harness.procedures.steps.ports import RemoveOutdatedPorts
 from harness.runner.runner import StepOutcome
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
 
 
 def format_port_lines(plan: Plan, results: Sequence[RecordedStep | StepOutcome]) -> Iterator[str]:
@@ -23,6 +22,6 @@ def format_port_lines(plan: Plan, results: Sequence[RecordedStep | StepOutcome])
 def serialize_ports(results: Sequence[RecordedStep]) -> dict[str, Any]:
     """Return the key ``ports`` of a run's JSON, or no key if the run did not complete the check."""
     for result in reversed(results):
-        if (report := find_tag(result.reply, PortReport)) is not None:
-            return {"ports": report.as_dict()}
+        if result.ports is not None:
+            return {"ports": result.ports}
     return {}

@@ -8,7 +8,6 @@ from harness.cluster.gitops import describe_suspension
 from harness.errors import StepFailed
 from harness.executor import Executor
 from harness.procedures.steps import FoundCluster, Scale, SetOldAside, Step, StopCentral
-from harness.util.tagged_text import find_tag
 
 _PATCH_SECONDS = 10.0
 
@@ -33,9 +32,9 @@ class RebuildGuard:
         if isinstance(step, StopCentral) and seconds >= _PATCH_SECONDS:
             _require_stopped(view, f"during step {step.title!r}")
 
-    def check_after(self, step: Step, reply: str) -> None:
-        """Check the cluster after ``step`` has finished with ``reply``, or was skipped."""
-        if (installed := find_tag(reply, InstalledCluster)) is not None:
+    def check_after(self, step: Step, installed: InstalledCluster | None) -> None:
+        """Check the cluster after ``step`` has finished or was skipped. It may have ``installed`` a new one."""
+        if installed is not None:
             self._installed.append(installed)
         if isinstance(step, StopCentral):
             self._is_stopped = True

@@ -21,6 +21,7 @@ from harness.cluster.recording import (
     TimelineEvent,
 )
 from harness.cluster.runs.quorum import QuorumSample, sample_from_view
+from harness.procedures.steps.ports import PortReply
 from harness.runner import Progress
 from harness.runner.unlisted_leader import UnlistedLeaderLog
 
@@ -104,7 +105,10 @@ class RunRecorder:
             step = type(progress.step).__name__
             self._steps.append(RecordedStep(progress.number, progress.step.title, commands, progress.at, step=step))
         elif progress.kind in ("done", "skipped", "failed"):
-            self._steps[-1] = replace(self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text)
+            ports = progress.reply.report.as_dict() if isinstance(progress.reply, PortReply) else None
+            self._steps[-1] = replace(
+                self._steps[-1], ended=progress.at, outcome=progress.kind, reply=progress.text, ports=ports
+            )
 
     def end_attempt(self, description: str) -> None:
         """Finish recording the current execution of the plan. ``description`` describes its result."""

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Protocol, cast
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
+from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
@@ -22,7 +23,7 @@ from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_
 from harness.cluster.timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
-from harness.executor import Executor, WaitTimeout
+from harness.executor import Executor, Reply, WaitTimeout
 from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
@@ -72,6 +73,8 @@ class StepOutcome:
     started: float
     ended: float
     reply: str = ""
+    installed: InstalledCluster | None = None
+    """The Raft cluster that the step has bootstrapped, if any."""
 
 
 DEFAULT_RESUME_ADVICE = "run `ovnswap status`, fix the problems it reports, then rerun this command to resume"
@@ -115,6 +118,8 @@ class Progress:
     text: str = ""
     symptom: Symptom | None = None
     """The symptom of the problem that a ``waiting`` event reports, if it has one."""
+    reply: Reply | None = None
+    """The reply of the step's action, in a ``done`` event."""
 
 
 ProgressCallback = Callable[[Progress], None]
@@ -266,7 +271,7 @@ class Runner:
         try:
             for number, step in enumerate(self._plan.steps, start=1):
                 self._run_step(number, step)
-                self._rebuild_guard.check_after(step, self._outcomes[-1].reply)
+                self._rebuild_guard.check_after(step, self._outcomes[-1].installed)
                 if self._pace.between and number < len(self._plan.steps):
                     self._executor.sleep(self._pace.between)
             self._rebuild_guard.check_end()
@@ -398,10 +403,11 @@ class Runner:
             raise StepFailed(seen, why=why, todo=todo, unlabeled_member=member) from error
         finally:
             self._watched = None
+        text = reply.text if reply is not None else ""
         if isinstance(step, Backup):
             with suppress(OSError):  # A lab may have no real backup file.
-                self._database_size = max(self._database_size, Path(reply).stat().st_size)
-        self._finish(number, step, "done", started, reply)
+                self._database_size = max(self._database_size, Path(text).stat().st_size)
+        self._finish(number, step, "done", started, text, reply=reply)
 
     def _build_stop_error(self, number: int, reason: str, view: ClusterView) -> StoppedSafe:
         why = "the cluster is at a safe point"
@@ -425,7 +431,7 @@ class Runner:
         if reason:
             raise _StoppedBeforeChange(self._build_stop_error(number, reason, view))
 
-    def _perform_step(self, number: int, step: Step, view: ClusterView) -> str:
+    def _perform_step(self, number: int, step: Step, view: ClusterView) -> Reply | None:
         self._database_size = max(self._database_size, *(view.file_bytes(database) or 0 for database in DATABASES))
         attempt = 1
         while True:
@@ -440,7 +446,7 @@ class Runner:
                 reply = step.act(self._executor, view)
             try:
                 self._await_completion(number, step)
-                return reply.text if reply is not None else ""
+                return reply
             except WaitTimeout:
                 view = self._executor.view()
                 if not step.repeatable or attempt == MAX_ATTEMPTS or step.blocked(view) is not None:
@@ -604,22 +610,32 @@ class Runner:
         )
         return f"to resume: ovnswap resume{procedure_option(plan.procedure)}{rollback}"
 
-    def _finish(self, number: int, step: Step, outcome: str, started: float, reply: str) -> None:
+    def _finish(
+        self, number: int, step: Step, outcome: str, started: float, text: str, *, reply: Reply | None = None
+    ) -> None:
         ended = self._executor.now()
-        self._outcomes.append(StepOutcome(number, step, outcome, started, ended, reply))
+        installed = reply.installed if reply is not None else None
+        self._outcomes.append(StepOutcome(number, step, outcome, started, ended, text, installed))
         self._step_in_progress = None
-        self._write_journal("step-" + outcome, number=number, reply=reply, at=ended)
-        self._report_progress(outcome, number, step, reply)
+        self._write_journal("step-" + outcome, number=number, reply=text, at=ended)
+        self._report_progress(outcome, number, step, text, reply=reply)
 
     def _write_journal(self, event: str, **values: Any) -> None:
         if self._journal is not None:
             self._journal.record(event, **values)
 
     def _report_progress(
-        self, kind: str, number: int, step: Step, text: str = "", *, symptom: Symptom | None = None
+        self,
+        kind: str,
+        number: int,
+        step: Step,
+        text: str = "",
+        *,
+        symptom: Symptom | None = None,
+        reply: Reply | None = None,
     ) -> None:
         if (watch := self._watch_action if kind == "acting" else self._watch) is not None:
-            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text, symptom))
+            watch(Progress(kind, number, len(self._plan.steps), step, self._executor.now(), text, symptom, reply=reply))
 
 
 def procedure_option(procedure: str) -> str:

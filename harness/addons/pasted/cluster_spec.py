@@ -23,13 +23,13 @@ from typing import Protocol
 from harness.addons.pasted.collect import collection_time
 from harness.addons.pasted.facts import PastedFacts, gather_facts
 from harness.addons.pasted.listings import merge_rows
+from harness.addons.pasted.merge import describe_inferred_servers
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.addons.pasted.truncation import trim_truncated
 from harness.addons.pasted.uncopied import find_uncopied_problems
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_patch_release
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.running_releases import select_simulated_release
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
@@ -47,7 +47,6 @@ from harness.executors.sim.database_files import FileSummary
 from harness.procedures.diagnosis import stray_servers
 from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
 from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.util.tagged_text import has_tag
 from harness.util.text_files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan
 
 SUPPORTED_INPUTS = (
@@ -82,13 +81,20 @@ class LabFromFiles:
     """A lab specification, with one sentence for each value that was assumed because the files lack it."""
 
     spec: ClusterSpec
-    assumptions: tuple[str, ...]
+    input_assumptions: tuple[str, ...]
+    """The assumptions about the cluster's state, which the description of the input also reports."""
+    lab_assumptions: tuple[str, ...]
+    """The assumptions about the lab's settings."""
     collected_at: datetime | None = None
     """The time at which the newest cluster file was collected, or None if no file records it."""
     sizes: DatabaseSizes | None = None
     """The database sizes. They are not in ``spec``, because the gate's time limits assume small databases."""
     leaders: tuple[str, ...] = ()
     """The leaders of nb and sb, if both are known. They are not in ``spec``, because the gate varies the leaders."""
+
+    @property
+    def assumptions(self) -> tuple[str, ...]:
+        return (*self.input_assumptions, *self.lab_assumptions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,7 +147,7 @@ def spec_from_files(
     if truncated_at is not None:
         raise describe_truncation(str(truncated_at))
     cluster = _parse_texts(texts, bool(databases), options)
-    view, assumptions = cluster.view, list(cluster.assumptions)
+    view, assumptions = cluster.view, list[str]()
     releases = _resolve_versions(cluster, options, assumptions, read_defaults)
     # Faults to reproduce on nodes that are up, each under the name that --initial-fault uses.
     initial_faults: list[tuple[str, Node]] = []
@@ -202,7 +208,12 @@ def spec_from_files(
         spec = with_installation(spec, view)
         spec = replace(spec, uncopied_problems=find_uncopied_problems(view, cluster.files, spec))
     return LabFromFiles(
-        spec, tuple(assumptions), collected_at, _database_sizes(databases, view), _find_leaders(view, spec)
+        spec,
+        cluster.assumptions,
+        tuple(assumptions),
+        collected_at,
+        _database_sizes(databases, view),
+        _find_leaders(view, spec),
     )
 
 
@@ -263,7 +274,7 @@ def _parse_texts(texts: Sequence[Text], databases: bool, options: LabOverrides) 
         )
         texts = [*texts, Text("the statuses", "\n".join(lines))]
     known = read_cluster(texts, namespace=options.namespace)
-    assumptions = tuple(assumption for assumption in known.assumptions if has_tag(assumption, ProblemKind.NOT_QUERIED))
+    assumptions = tuple(describe_inferred_servers(known.view))
     addresses = tuple((node.name, node.address) for node in known.view.nodes)
     return ParsedCluster(known.view, addresses, assumptions, known.files or {})
 

@@ -659,6 +659,18 @@ def _unused_input(
         yield Unread(source.name, source.line, CENTRAL, inferred.complaint)
 
 
+def describe_inferred_servers(view: ClusterView) -> Iterator[str]:
+    """Yield the assumption that servers which were not queried are up, because other servers have heard from them."""
+    inferred_servers = [
+        f"{report.database} {report.status.nickname}"
+        for report in view.reports
+        if report.derived and report.status is not None
+    ]
+    if inferred_servers:
+        assumption = f"{join_names(inferred_servers)} {'are' if len(inferred_servers) > 1 else 'is'} up"
+        yield f"{assumption} (not queried; inferred from the other servers' status)"
+
+
 def _describe_assumptions(view: ClusterView, facts: PastedFacts) -> Iterator[str]:
     """Yield short descriptions of what a plan assumes without evidence from the input.
 
@@ -676,14 +688,7 @@ def _describe_assumptions(view: ClusterView, facts: PastedFacts) -> Iterator[str
         yield f"{subject} {listed} (in {source} list order)"
     elif not view.knows(Fact.CLIENTS):
         yield f"every client's OVN_DB_IPS is {listed} (not in the input; copied from NODE_IPS)"
-    inferred_servers = [
-        f"{report.database} {report.status.nickname}"
-        for report in view.reports
-        if report.derived and report.status is not None
-    ]
-    if inferred_servers:
-        assumption = f"{join_names(inferred_servers)} {'are' if len(inferred_servers) > 1 else 'is'} up"
-        yield tag(f"{assumption} (not queried; inferred from the other servers' status)", ProblemKind.NOT_QUERIED)
+    yield from describe_inferred_servers(view)
     central = [pod for pod in view.pods_of(CENTRAL) if pod.active]
     if len({pod.template for pod in central}) > 1 and Fact.NODE_IPS in view.unknown:
         yield f"all pods have the same NODE_IPS, although a rollout of deployment/{CENTRAL} is in progress"

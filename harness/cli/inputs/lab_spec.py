@@ -12,11 +12,9 @@ from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.stated_cluster import read_default_releases
 from harness.cli.output import print_message
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.report.uncopied_problems import format_uncopied
-from harness.util.tagged_text import has_tag
 
 
 def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_described: bool = False) -> ClusterSpec:
@@ -38,7 +36,7 @@ def build_lab_from_source(
     if not source.files:
         spec = source.spec()
         _report_uncopied(spec)
-        return cluster_spec.LabFromFiles(spec, ())
+        return cluster_spec.LabFromFiles(spec, (), ())
     for name in ("members", "spares"):
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             raise BadInput(
@@ -53,9 +51,8 @@ def build_lab_from_source(
     cluster = replace(
         cluster, spec=replace(cluster.spec, begin=tuple(dict.fromkeys((*initial_faults, *source.initial_faults()))))
     )
-    for assumption in cluster.assumptions:
-        if not (is_input_described and has_tag(assumption, ProblemKind.NOT_QUERIED)):
-            print_message(f"assumed: {assumption}")
+    for assumption in cluster.lab_assumptions if is_input_described else cluster.assumptions:
+        print_message(f"assumed: {assumption}")
     _report_uncopied(cluster.spec)
     if cluster.spec.down:
         print_message(f"note: nodes that are down in the input start powered off: {', '.join(cluster.spec.down)}")

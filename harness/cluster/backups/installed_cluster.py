@@ -9,7 +9,7 @@ from harness.cluster.view import ClusterView, Database
 
 @dataclass(frozen=True, slots=True)
 class InstalledCluster:
-    """The tag of a step's reply, which states that the cluster ``cluster_id`` has the new data of ``database``."""
+    """A newly bootstrapped Raft cluster, which has the new data of ``database``."""
 
     database: Database
     cluster_id: str

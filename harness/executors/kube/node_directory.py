@@ -28,7 +28,6 @@ from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
-from harness.util.tagged_text import tag
 
 POD_START_TIMEOUT = 90.0
 COMMAND_TIMEOUT = 30.0
@@ -189,7 +188,7 @@ class NodeDirectories:
         result = self._modify_files(node, operation, why, BOOTSTRAP_SCRIPT, *arguments, timeout=DATABASE_TIMEOUT)
         if result.ok and len(words := result.stdout_text.split()) >= 2:
             *_, cluster_id, kept_name = words
-            return Reply(0, tag(kept_name, InstalledCluster(database, cluster_id)))
+            return Reply(0, kept_name, installed=InstalledCluster(database, cluster_id))
         return Reply(0 if result.ok else result.code or 1, result.text)
 
     def stage_backup(self, node: str, database: Database, content: bytes, name: str) -> Reply:

@@ -18,7 +18,6 @@ from harness.procedures.steps import RestoreBackup, StageBackup, Step
 from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.util.quoting import quote_path
-from harness.util.tagged_text import find_tag
 
 T = TypeVar("T")
 
@@ -74,7 +73,7 @@ class ProgressRecorder(ExecutorWrapper):
         self._step = step = progress.step
         if progress.kind != "done":
             return
-        if (installed := find_tag(progress.text, InstalledCluster)) is not None:
+        if progress.reply is not None and (installed := progress.reply.installed) is not None:
             self.record = self.record.with_installed_cluster(installed.database.value, installed.cluster_id)
         elif isinstance(step, RestoreBackup):
             self.record = self.record.with_installed_cluster(step.database.value, self.record.old_cluster_id)

@@ -19,7 +19,6 @@ from harness.procedures.steps.port_client import PortClient
 from harness.procedures.steps.port_comparison import compare_ports, compare_router_ports, drop_vips_with_port
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import tag
 
 MAX_ATTEMPTS = 3
 LEADER_TIMEOUT = 90.0
@@ -58,7 +57,7 @@ def list_ports(label: str, suspects: Sequence[SuspectPort]) -> Iterator[str]:
 
 @dataclass(eq=False)
 class PortReport:
-    """The result of :class:`RemoveOutdatedPorts`, which is attached to its reply as a tag.
+    """The result of :class:`RemoveOutdatedPorts`.
 
     Attributes:
         deleted: The outdated ports that were deleted.
@@ -110,6 +109,13 @@ def _serialize(suspect: SuspectPort) -> dict[str, Any]:
     return {"name": port.name, "switch": port.switch.name, "addresses": list(port.addresses), "reason": suspect.reason}
 
 
+@dataclass(frozen=True, slots=True)
+class PortReply(Reply):
+    """The reply of :class:`RemoveOutdatedPorts`. Its text is the formatted ``report``."""
+
+    report: PortReport
+
+
 @dataclass(frozen=True)
 class RemoveOutdatedPorts(Step):
     """Delete the pod ports in nb whose addresses Kubernetes no longer assigns to them.
@@ -141,7 +147,7 @@ class RemoveOutdatedPorts(Step):
             report = _remove_with_retries(executor, cast(RowAccess, executor), view)
         else:
             report = PortReport(unchecked=f"the {executor.name} backend cannot compare ports with pods")
-        return Reply(0, tag("\n".join(report.format_lines()), report))
+        return PortReply(0, "\n".join(report.format_lines()), report)
 
 
 def _remove_with_retries(executor: Executor, access: RowAccess, view: ClusterView) -> PortReport:

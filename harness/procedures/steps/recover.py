@@ -30,7 +30,6 @@ from harness.procedures.steps.repair import SetAside
 from harness.procedures.steps.restore import CompareBackup as CompareBackup  # noqa: PLC0414
 from harness.procedures.steps.restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import find_tag, tag
 
 
 def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *arguments: str) -> str:
@@ -190,14 +189,14 @@ class FoundCluster(Step):
         reply = executor.found_cluster(self.database, self.node, self.source)
         why = f"the copy is unchanged, and {CENTRAL} is stopped"
         self.accepted(reply, "fix this error, then rerun this command", why)
-        return reply if find_tag(reply.text, InstalledCluster) else self._add_cluster_id(executor, reply)
+        return reply if reply.installed is not None else self._add_cluster_id(executor, reply)
 
     def _add_cluster_id(self, executor: Executor, reply: Reply) -> Reply:
         """Return ``reply`` with the ID of the new cluster, for a backend that does not report it."""
         files = executor.files(self.node)
         for copy in files.copies:
             if copy.name == self.database.file:
-                return Reply(0, tag(reply.text, InstalledCluster(self.database, copy.cluster_id)))
+                return Reply(0, reply.text, installed=InstalledCluster(self.database, copy.cluster_id))
         if not files.is_known(self.database):
             raise StepFailed(f"failed to read the new {self.database.file} on {self.node}", todo="rerun this command")
         return Reply(0, f"{reply.text} (the new cluster ID is not verified, because this backend did not read it)")

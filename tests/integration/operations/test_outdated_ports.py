@@ -18,7 +18,6 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import RemoveOutdatedPorts
 from harness.procedures.steps.ports import PortReport
 from harness.runner.executor_wrapper import ExecutorWrapper
-from harness.util.tagged_text import find_tag
 from tests.support.operations.backend_adapter import RECENT, LabApi
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts
@@ -44,7 +43,7 @@ def run_step(lab) -> PortReport:
     api = LabApi(lab)
     with closing(KubernetesExecutor(api, discovery.find(api, "lab", lab.spec.namespace))) as executor:
         executor.acquire("ports")
-        return find_tag(RemoveOutdatedPorts().act(ExecutorWrapper(executor), executor.view()).text, PortReport)
+        return RemoveOutdatedPorts().act(ExecutorWrapper(executor), executor.view()).report
 
 
 def leave_port_behind(ports, name):
@@ -89,7 +88,7 @@ def test_step_reports_unchecked_if_ports_cannot_be_read(operators, reply):
 
 def test_step_reports_unchecked_on_backend_without_ports(operators):
     reply = RemoveOutdatedPorts().act(ExecutorWrapper(operators.lab), operators.lab.view())
-    assert find_tag(reply.text, PortReport).unchecked
+    assert reply.report.unchecked
 
 
 def test_step_retries_failed_request(operators, ports):

@@ -14,8 +14,6 @@ from harness.executors.kube import _port_access, discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
 from harness.operations.backups.port_checks import verify_ports
 from harness.procedures.steps import RemoveOutdatedPorts
-from harness.procedures.steps.ports import PortReport
-from harness.util.tagged_text import find_tag
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
@@ -73,7 +71,7 @@ def connect(lab, omitted_role=""):
 
 
 def run_step(executor):
-    return find_tag(RemoveOutdatedPorts().act(executor, executor.view()).text, PortReport).as_dict()
+    return RemoveOutdatedPorts().act(executor, executor.view()).report.as_dict()
 
 
 @needs_kubectl
