@@ -95,7 +95,7 @@ def _validate_options(options: RehearseOptions) -> None:
         "--jobs": options.jobs,
         "--time-budget": options.time_budget,
         "--at-least": options.at_least,
-        "--replay-schedule": options.tape_text,
+        "--replay-schedule": options.replay_schedule,
         "--pairs": options.pairs,
     }
     for name, value in unsupported.items():

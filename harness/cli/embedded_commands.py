@@ -3,7 +3,7 @@
 Findings and errors are created without knowing how the user selected the cluster. The commands that they suggest
 therefore lack options such as ``--context``, which :mod:`harness.cli.suggestions` inserts afterwards.
 
-The parser matches only whole words, so ``--back`` does not match in ``--backend``. It reads the word after an operation
+The parser matches only whole words, so ``--with`` does not match in ``--without``. It reads the word after an operation
 such as ``remove`` as that operation's argument. If a message mentions a command without meaning it to be run, put the
 command in backticks or end the clause with it.
 """
@@ -17,7 +17,7 @@ from dataclasses import dataclass
 _PLAN_COMMANDS = ("plan", "apply", "check", "guide", "rehearse")
 _OTHER_COMMANDS = ("status", "resume", "abort", "verify", "lock show")
 _VERBS_WITH_OPERAND = ("remove", "add", "repair", "readdress", "restore", "replace")
-_FLAGS = ("--accept-stall", "--mend", "--reconcile", "--from-kubernetes", "--back", "--rollback", "--defer-ovs-restart")
+_FLAGS = ("--accept-stall", "--reconcile", "--from-kubernetes", "--rollback", "--defer-ovs-restart")
 _OPTIONS_WITH_VALUE = (
     "--gone",
     "--accept-finding",
@@ -25,7 +25,6 @@ _OPTIONS_WITH_VALUE = (
     "--with",
     "--database",
     "--procedure",
-    "--agents-at-once",
     "--ovs-batch-size",
 )
 

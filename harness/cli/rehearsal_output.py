@@ -68,16 +68,16 @@ class RehearseOptions(OptionGroup):
     path: Path | None
     report: Path | None
     details: bool
-    calm: bool
+    no_faults: bool
     hits: tuple[str, ...]
     jobs: int | None
     time_budget: str | None
     at_least: str | None
     runs: int | None
     faults: str | None
-    core: bool
-    tape_text: str | None
-    another_leads: bool
+    partial_heal: bool
+    replay_schedule: str | None
+    other_leader: bool
     pace: float
     dask: str | None
     pairs: str | None
@@ -86,7 +86,7 @@ class RehearseOptions(OptionGroup):
 
     @property
     def is_one_run(self) -> bool:
-        return bool(self.hits or self.calm or self.tape_text)
+        return bool(self.hits or self.no_faults or self.replay_schedule)
 
 
 def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin = UNKNOWN_ORIGIN) -> ExitCode:

@@ -171,11 +171,6 @@ class MembershipChangesFinish(Invariant):
         ]
 
 
-def pending_membership_changes(status: MemberStatus) -> list[str]:
-    """Describe the server's unfinished membership changes: its own and, on a leader, those of other servers."""
-    return [change for change, _, _ in _pending_changes(status)]
-
-
 def _pending_changes(status: MemberStatus) -> Iterator[tuple[str, str, str]]:
     """Yield the description, the kind and the affected host of each unfinished membership change."""
     if status.status in ("joining cluster", "leaving cluster"):

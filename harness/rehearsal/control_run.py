@@ -361,12 +361,6 @@ def _has_later_safeguard(summary: RunSummary) -> bool:
     return not (can_only_notice and summary.ends[0] == "stopped")
 
 
-def explain_foreign_pause(summary: RunSummary) -> str:
-    """Return why the run's failure is attributed to another operator's pause of the rollout, or "" if it is not."""
-    is_pause = any(catalogue.get_fault(hit.trouble).hands is catalogue.OperatorFault.HOLDS for hit in summary.case.hits)
-    return Controls().attribution_reason(summary) if is_pause else ""
-
-
 def _idle_spec(case: Case, context: FaultContext) -> ClusterSpec:
     """Return the healthy cluster on which the control runs for ``case`` inject the fault."""
     members = comparable_size(case, context)

@@ -27,16 +27,6 @@ class Journal(Protocol):
         """Write one event with its values (JSON types)."""
 
 
-class MemoryJournal:
-    """Keeps events in a list, for tests."""
-
-    def __init__(self) -> None:
-        self.events: list[dict[str, Any]] = []
-
-    def record(self, event: str, **values: Any) -> None:
-        self.events.append({"event": event, **values})
-
-
 class FileJournal:
     """Appends timestamped JSON lines to a file. :meth:`record` syncs each line, and raises OSError on failure.
 

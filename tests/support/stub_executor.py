@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from harness.cluster import ClusterView, Database, Node, NodeFiles, Pod, Report, RolloutStatus
 from harness.cluster.client_ports.probes import PortProbe, PortState
@@ -278,3 +278,13 @@ class StubExecutor:
 
 def _has_env(pod: Pod, env: Mapping[str, str]) -> bool:
     return all(pod.env.get(name) == value for name, value in env.items())
+
+
+class MemoryJournal:
+    """Keeps events in a list, for tests."""
+
+    def __init__(self) -> None:
+        self.events: list[dict[str, Any]] = []
+
+    def record(self, event: str, **values: Any) -> None:
+        self.events.append({"event": event, **values})

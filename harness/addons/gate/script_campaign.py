@@ -321,7 +321,7 @@ def lint_by_running(
     if (failures := baseline.verdict[1]) and not any(
         finding.rule in ROOT_CAUSE_RULES and finding.level == ERROR for finding in results
     ):
-        change = find_causing_change(subject, case.spec, baseline, script.make_rerun_callback(case)) or RecordedRequest(
+        change = find_causing_change(case.spec, baseline, script.make_rerun_callback(case)) or RecordedRequest(
             0.0, "", ""
         )
         problem, release = f"{change.typed}: {failures[0]}", case.spec.versions.kube_ovn
@@ -878,14 +878,12 @@ def check_missing_timeout(subject: Subject, asked: RecordedRequest) -> LintFindi
     return None if re.search(r"(?<!-)\btimeout ", text) else finding
 
 
-def find_causing_change(
-    subject: Subject, spec: ClusterSpec, ran: ScriptRun, again: RerunCallback
-) -> RecordedRequest | None:
+def find_causing_change(spec: ClusterSpec, ran: ScriptRun, again: RerunCallback) -> RecordedRequest | None:
     """Return the cluster change that caused the fault-free run ``ran`` to fail, or None if there is no candidate.
 
     The run's events usually show that change. If they do not, and quorum was lost, the callback ``again`` reruns the
     program on the cluster ``spec``, stopping one script line earlier each time, up to three times. The result is the
-    earliest change after which quorum is still lost. ``subject`` is not used.
+    earliest change after which quorum is still lost.
     """
     blame, blamed = ran.blame, ran.suspect_change
     if blame is None or blame.is_traced or blamed is None or not ran.has_lost_quorum:

@@ -505,7 +505,7 @@ class _ScriptRunner:
         change = (
             result.suspect_change
             if case.hits or result.selected_failure
-            else find_causing_change(self._subject, case.spec, result, rerun)
+            else find_causing_change(case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
         summary = replace(failure.shortest_run, explanation=explain_script_failure(result))
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)

@@ -8,7 +8,6 @@ from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.commands.resume import cluster_run_options
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig
-from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import acceptance_options
 from harness.cli.options.procedure import continue_with_option
 from harness.cli.options.run import RunOptions
@@ -18,12 +17,12 @@ from harness.operations.changes import abort_inactive_run, request_stop
 
 
 @click.command(cls=SectionCommand)
-@aliased_option("--rollback", "--back", "back", is_flag=True, help="Restore the membership from before the run.")
+@click.option("--rollback", is_flag=True, help="Restore the membership from before the run.")
 @continue_with_option
 @acceptance_options
 @cluster_run_options
 def abort(
-    context: click.Context, /, back: bool, procedure: str | None, accept_stall: bool, mend: bool, **_: object
+    context: click.Context, /, rollback: bool, procedure: str | None, accept_stall: bool, reconcile: bool, **_: object
 ) -> None:
     """Stop a run on a real cluster at its next safe point, or roll it back.
 
@@ -31,18 +30,17 @@ def abort(
     to the next safe point. To finish an interrupted rollback, rerun the same command.
     """
     target = kubeconfig.cluster_ref(ClusterOptions.from_params(context.params))
-    if request_stop(
-        target, print_message, back=back
-    ):  # Request the stop before validating the output options, so that an invalid path cannot prevent it.
+    # Request the stop before validating the output options, so that an invalid path cannot prevent it.
+    if request_stop(target, print_message, back=rollback):
         return
     run_options = RunOptions.from_context(context)
     result = abort_inactive_run(
         target,
         terminal_callbacks(run_options),
         run_options.settings("kube"),
-        back=back,
+        back=rollback,
         procedure=procedure,
         accept_stall=accept_stall,
-        reconcile=mend,
+        reconcile=reconcile,
     )
     print_result(context, result, run_options)

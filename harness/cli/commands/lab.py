@@ -21,9 +21,9 @@ from click.core import ParameterSource
 from harness.cli.help_text import SectionGroup
 from harness.cli.inputs.files import TextFiles
 from harness.cli.inputs.paths import is_existing_input
-from harness.cli.options.aliases import LAB_FAULT_ALIASES
 from harness.cli.options.common import FILE, PATH, lab_options
 from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
+from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
 from harness.util import extras
@@ -214,12 +214,12 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
 
     KIND is crash, node-down, node-up, pause, partition, clients-only, kubelet-stop, kubelet-start or another fault
     type. clients-only blocks ports 6641 and 6642, and nb-only and sb-only block one Raft port each. `heal` ends all
-    network faults. `clear` (or `mend`) ends the slow-start, readiness, full-disk, slow-disk and lost-sync faults of the
-    given nodes.
+    network faults. `clear` ends the slow-start, readiness, full-disk, slow-disk and lost-sync faults of the given
+    nodes.
     """
     with block_signals():
         from harness.addons.lab import client
-    request = {"fault": LAB_FAULT_ALIASES.get(kind, kind), "nodes": nodes}
+    request = {"fault": FaultKind.MEND.value if kind == "clear" else kind, "nodes": nodes}
     changed = client.send_request(client.find_running_lab(os.environ), "fault", request)["changed"]
     print_message(
         f"done: {' '.join((kind, *nodes))}"

@@ -27,7 +27,6 @@ from harness.cli.inputs.plan_size import with_plan_size
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.inputs.recorded_releases import find_recorded_releases
 from harness.cli.interrupts import START_TIME_KEY
-from harness.cli.options.aliases import ROLE_ALIASES, aliased_option
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
 from harness.cli.options.common import (
     DIRECTORY,
@@ -116,9 +115,7 @@ _options = combine_options(
         help="Write receipt.json, report.txt and report.html to DIR, which is created if needed.",
     ),
     details_option,
-    aliased_option(
-        "--no-faults", "--calm", "calm", is_flag=True, help="Run once without faults, and print the event log."
-    ),
+    click.option("--no-faults", is_flag=True, help="Run once without faults, and print the event log."),
     click.option(
         "--at",
         "hits",
@@ -146,24 +143,16 @@ _options = combine_options(
     ),
     help_section(
         ADVANCED_SECTION,
-        aliased_option(
+        click.option(
             "--partial-heal",
-            "--core",
-            "core",
             is_flag=True,
             help="Keep faults active until the end. Then heal enough nodes for quorum, but not necessarily all.",
         ),
-        aliased_option(
-            "--replay-schedule",
-            "--tape",
-            "tape_text",
-            metavar="TEXT",
-            help="sim: run once with this schedule, copied from a report.",
+        click.option(
+            "--replay-schedule", metavar="TEXT", help="sim: run once with this schedule, copied from a report."
         ),
-        aliased_option(
+        click.option(
             "--other-leader",
-            "--another-leads",
-            "another_leads",
             is_flag=True,
             help="For a single run: start with nb and sb leaders that are not the first node in NODE_IPS.",
         ),
@@ -305,8 +294,8 @@ def _rehearse(
         spec,
         seed=source.options.seed,
         pace=options.pace,
-        moved=options.another_leads,
-        core=options.core,
+        moved=options.other_leader,
+        core=options.partial_heal,
         max_stall=context.params["max_stall"],  # It may now come from ovnswap.toml.
     )
     if runbook is not None:
@@ -328,8 +317,8 @@ def _rehearse(
     )
     if stubs := get_stubs():
         description += f"; {describe_stubs(stubs)}"
-    if options.tape_text:
-        case = case.with_schedule(tape.parse(options.tape_text))
+    if options.replay_schedule:
+        case = case.with_schedule(tape.parse(options.replay_schedule))
     if options.is_one_run and source.backend != "kind":
         if plan is not None:
             rehearsal_output.check_nodes(plan, case)
@@ -395,6 +384,10 @@ def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOri
     return ExitCode.INCONCLUSIVE if code is ExitCode.OK and case.export is None else code
 
 
+ROLE_ALIASES = {"old-node": "leaver", "new-node": "newcomer"}
+"""Maps the name of a role in ``--at`` to the name that rehearsals use, store and print in replay commands."""
+
+
 def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -> tuple[PlannedFault, ...]:
     """Replace aliases such as ``old-node`` in each fault's target with the stored name, such as ``leaver``.
 
@@ -406,14 +399,14 @@ def _resolve_role_aliases(faults: tuple[PlannedFault, ...], spec: ClusterSpec) -
 
 def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | None, text: bytes) -> ClusterSource:
     """Return the lab in which to rehearse the saved ``plan``, or the file with the content ``text``."""
-    recorded = find_recorded_releases(plan, text, options.tape_text)
+    recorded = find_recorded_releases(plan, text, options.replay_schedule)
     source = copy_to_lab(ClusterSource.from_context(context, modifies_cluster=True, recorded=recorded))
     return source if plan is None else with_plan_size(context, source, plan)
 
 
 COMMANDLINE = ParameterSource.COMMANDLINE
 STEP_ONLY_PARAMETERS = frozenset(
-    ("faults", "schedules", "pairs", "dask", "tape_text", "core", "report", "check", "keep_cluster")
+    ("faults", "schedules", "pairs", "dask", "replay_schedule", "partial_heal", "report", "check", "keep_cluster")
 )
 """The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
@@ -447,7 +440,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     script, case = choose_script(context, Path(file), lab.spec, verb or "", node)
     case = replace(case, spec=select_leaders(context, case.spec, lab.leaders))
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
-    case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.another_leads, hits=planned_faults)
+    case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.other_leader, hits=planned_faults)
     case = replace(case, max_stall=context.params["max_stall"])
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
@@ -508,7 +501,7 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             why="a receipt does not record stubs",
             todo="use ovnswap gate --report",
         )
-    if options.hits and options.calm:
+    if options.hits and options.no_faults:
         raise BadInput("--no-faults and --at cannot be combined", todo="remove one of them")
     if options.is_one_run and (options.schedules > 1 or options.pairs):
         todo = "remove --at, --no-faults and --replay-schedule"
@@ -524,7 +517,7 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             "ovnswap gate replays the worst run on real servers"
         )
         raise BadInput("a full rehearsal of a runbook is only supported in the simulator", todo=todo)
-    if options.another_leads and not options.is_one_run:
+    if options.other_leader and not options.is_one_run:
         raise BadInput(
             "--other-leader applies only to a single run",
             todo="add --at, --no-faults or --replay-schedule, or remove the option",

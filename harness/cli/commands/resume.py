@@ -33,7 +33,7 @@ def resume(
     journal_file: Path | None,
     procedure: str | None,
     accept_stall: bool,
-    mend: bool,
+    reconcile: bool,
     **_: object,
 ) -> None:
     """Resume an interrupted or stopped run on a real cluster.
@@ -49,6 +49,6 @@ def resume(
         journal=journal_file,
         procedure=procedure,
         accept_stall=accept_stall,
-        mend=mend,
+        mend=reconcile,
     )
     print_result(context, result, run_options)

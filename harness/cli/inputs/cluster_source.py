@@ -30,7 +30,7 @@ The simulator is a safe default, because it cannot affect a real cluster and eve
 """
 
 TEXT_OPTIONS = ("froms", "pods", "status_files", "nodes", "node_ips", "namespace")
-LAB_OPTIONS = ("members", "spares", "seed", "ovs", "time_scale", "begin")
+LAB_OPTIONS = ("members", "spares", "seed", "ovs", "time_scale", "initial_fault")
 _USER_SOURCES = (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT)
 SIM_OPTIONS = ("seed", "ovs")
 OVSDB_OPTIONS = ("time_scale",)
@@ -41,7 +41,6 @@ FLAGS_BY_PARAMETER = {
     "froms": "--from",
     "status_files": "--status",
     "kube_context": "--context",
-    "begin": "--initial-fault",
 }
 
 
@@ -247,11 +246,11 @@ class ClusterSource:
 
     def initial_faults(self) -> tuple[tuple[str, str], ...]:
         """Parse the ``--initial-fault`` options. Raises :class:`BadInput` for an invalid fault."""
-        if not self.options.begin:
+        if not self.options.initial_fault:
             return ()
         from harness.rehearsal.faults.initial import parse  # Imported lazily because it loads all faults.
 
-        return tuple(parse(text) for text in self.options.begin)
+        return tuple(parse(text) for text in self.options.initial_fault)
 
     def describe(self) -> str:
         """Return a human-readable description of the source."""

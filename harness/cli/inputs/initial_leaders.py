@@ -18,10 +18,10 @@ def select_leaders(context: click.Context, spec: ClusterSpec, observed: tuple[st
     """Return ``spec`` with the leaders from ``--leaders``, or else with those ``observed`` in the input files."""
     options = RehearseOptions.from_params(context.params)
     if (requested := context.params["leaders"]) is not None:
-        if options.another_leads:
+        if options.other_leader:
             raise BadInput("--leaders and --other-leader cannot be combined", todo="remove one of them")
         return replace(spec, leaders=_parse_leaders(requested, spec))
-    if options.another_leads or not observed:
+    if options.other_leader or not observed:
         return spec
     if not set(observed) <= set(_list_running_members(spec)):
         return spec  # A script's lab can have other members than the input.

@@ -12,7 +12,6 @@ from click.shell_completion import CompletionItem
 
 from harness import executors
 from harness.cli.help_text import KUBE_SECTION, LAB_SECTION, PASTED_OUTPUT_SECTION
-from harness.cli.options.aliases import aliased_option, variable_name
 from harness.cli.options.completion import complete_members
 from harness.cli.output import AS_YAML
 from harness.cluster.spec import ClusterSpec
@@ -49,12 +48,9 @@ def help_section(title: str, *options: Decorator) -> Decorator:
 
 
 def shared_option(*names: str, **settings: Any) -> Decorator:
-    """Declare an option whose environment variable, such as OVNSWAP_BACKEND, is the same in every subcommand.
-
-    Each long name has its own variable, and the first one takes precedence.
-    """
-    variables = [variable_name("OVNSWAP", name) for name in names if name.startswith("--")]
-    return click.option(*names, envvar=variables[0] if len(variables) == 1 else variables, **settings)
+    """Declare an option whose environment variable, such as OVNSWAP_BACKEND, is the same in every subcommand."""
+    (long_name,) = (name.removeprefix("--") for name in names if name.startswith("--"))
+    return click.option(*names, envvar=f"OVNSWAP_{long_name.replace('-', '_').upper()}", **settings)
 
 
 from_option = shared_option(
@@ -129,8 +125,6 @@ _lab_options = combine_options(
     ),
     shared_option(
         "--initial-fault",
-        "--begin",
-        "begin",
         metavar="FAULT@NODE",
         multiple=True,
         help="Start the lab with this fault, such as wipe@NODE or node-loss@NODE. Repeatable. "
@@ -264,10 +258,8 @@ acceptance_options = combine_options(
         is_flag=True,
         help="Accept a temporary quorum loss, as in each restart of two members.",
     ),
-    aliased_option(
+    click.option(
         "--reconcile",
-        "--mend",
-        "mend",
         is_flag=True,
         help="Also fix inconsistencies left by an incomplete change: labels, NODE_IPS, replica count and stale "
         "server IDs. Use it only while nothing else is changing the cluster.",
@@ -310,10 +302,8 @@ procedure_options = combine_options(
         "MODULE:FUNCTION: your own Python function, imported from the current directory.",
     ),
     acceptance_options,
-    aliased_option(
+    click.option(
         "--ovs-batch-size",
-        "--agents-at-once",
-        "agents_at_once",
         type=click.IntRange(1, 10_000),
         metavar="N",
         help="Delete N ovs-ovn pods at a time if Kubernetes does not replace them: with OnDelete, or without maxSurge "

@@ -12,7 +12,6 @@ from click.core import ParameterSource
 from harness.cli._protected_files import check_journal
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs.stated_cluster import read_max_stall
-from harness.cli.options.aliases import aliased_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
 from harness.cluster.logs.acceptance import Acceptance
@@ -55,15 +54,13 @@ run_output_options = combine_options(
 control_options = combine_options(
     click.option(
         "--stop-on",
-        type=click.Choice(("quorum-loss", "no-majority", "finding")),
+        type=click.Choice(("quorum-loss", "finding")),
         multiple=True,
-        help="Stop at the next safe point if a database loses quorum (quorum-loss, or its alias no-majority) or a "
+        help="Stop at the next safe point if a database loses quorum (quorum-loss) or a "
         "new blocking finding appears (finding). Repeatable. Exit code 4.",
     ),
-    aliased_option(
+    click.option(
         "--no-write-probe",
-        "--no-writes",
-        "no_writes",
         is_flag=True,
         help="kube: do not measure write stalls. By default, a probe updates temporary keys in NB_Global.",
     ),
@@ -124,7 +121,7 @@ class RunOptions:
     conditions: StopConditions
     rehearsal: Path | None
     dry_run: str | None
-    no_writes: bool
+    no_write_probe: bool
     accepted: tuple[Acceptance, ...] = ()
     allow_commands: bool = False
 
@@ -136,13 +133,13 @@ class RunOptions:
         check_writable(params["report"])
         if params["journal"] is not None:
             check_journal(params["journal"], (params["path"], params["report"]))
-        stops = (bool({"quorum-loss", "no-majority"}.intersection(params["stop_on"])), "finding" in params["stop_on"])
+        stops = ("quorum-loss" in params["stop_on"], "finding" in params["stop_on"])
         conditions = StopConditions(params["until"] or "", params["ask"], params["max_stall"] or 0.0, *stops)
         # Only a new run is simulated first. A mistake in ovnswap.toml must not block a resume or an abort.
         if context.find_root().invoked_subcommand in ("apply", "guide"):
             conditions = replace(conditions, project_stall=read_max_stall(context))
         stamp = new_run_stamp()
-        copied = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_writes")
+        copied = ("journal", "backups", "yes", "form", "path", "report", "rehearsal", "dry_run", "no_write_probe")
         return cls(
             reconstruct_command(context),
             stamp,
@@ -169,7 +166,7 @@ class RunOptions:
             conditions=self.conditions,
             rehearsal=self.rehearsal,
             dry_run=self.dry_run is not None,
-            no_writes=self.no_writes,
+            no_writes=self.no_write_probe,
             pace=self.pace,
             accepted=self.accepted,
             allow_commands=self.allow_commands,

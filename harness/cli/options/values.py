@@ -27,8 +27,7 @@ class OptionGroup:
 class ClusterOptions(OptionGroup):
     """The options that select a cluster from files, a lab or a kubeconfig.
 
-    ``froms`` holds the values of ``--from``, ``begin`` those of ``--initial-fault``, and ``accepted`` those of
-    ``--accept-finding``.
+    ``froms`` holds the values of ``--from``, and ``accepted`` those of ``--accept-finding``.
     """
 
     backend: str | None = None
@@ -42,7 +41,7 @@ class ClusterOptions(OptionGroup):
     members: int = 3
     spares: int = 1
     seed: int | None = None
-    begin: tuple[str, ...] = ()
+    initial_fault: tuple[str, ...] = ()
     kubernetes: str | None = None
     kube_ovn: str | None = None
     ovs: str | None = None

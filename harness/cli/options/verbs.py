@@ -171,8 +171,8 @@ class ChangeOptions(OptionGroup):
     from_kubernetes: bool = False
     procedure: str = "guarded"
     accept_stall: bool = False
-    mend: bool = False
-    agents_at_once: int | None = None
+    reconcile: bool = False
+    ovs_batch_size: int | None = None
     offline: bool = False
     defer_ovs_restart: bool = False
     fewest_restarts: bool = False
@@ -207,12 +207,12 @@ def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., Non
             request = PlanRequest(
                 parsed.procedure, verb, parsed.node or parsed.copy, spare, parsed.accept_stall, gone=parsed.gone
             )
-            batch_size, from_kubernetes = parsed.agents_at_once or 0, parsed.from_kubernetes
+            batch_size, from_kubernetes = parsed.ovs_batch_size or 0, parsed.from_kubernetes
             request = replace(
                 request,
                 at_once=batch_size,
                 from_kubernetes=from_kubernetes,
-                mend=parsed.mend,
+                mend=parsed.reconcile,
                 offline=parsed.offline,
                 defer_ovs_restart=parsed.defer_ovs_restart,
                 fewest_restarts=parsed.fewest_restarts,

@@ -40,7 +40,7 @@ OFFLINE = {
     "explain": ("explain", "LEADER"),
     "plan": ("plan", *REMOVE, *FILES),
     "check": ("check", *REMOVE, *SIM),
-    "rehearse": ("rehearse", *REMOVE, "--calm"),
+    "rehearse": ("rehearse", *REMOVE, "--no-faults"),
     "apply": ("apply", *REMOVE, *SIM),
     "lint": ("lint", "remove.sh", "--node", OLD_NODE),
     "gate": ("gate", "remove.sh", "--members", "3", "--runs", "1", "--replays", "0", "--jobs", "1"),

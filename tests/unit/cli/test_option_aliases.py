@@ -1,4 +1,4 @@
-"""Tests that the preferred and the original names of options and option values are equivalent."""
+"""Tests for the environment variables of options, and for the values whose internal names differ."""
 
 from __future__ import annotations
 
@@ -17,30 +17,18 @@ NODE = "kube-ovn-control-plane2"
 SPARE = "kube-ovn-control-plane4"
 PLAN, APPLY, REHEARSE = (f"{command} remove {NODE}" for command in ("plan", "apply", "rehearse"))
 
-# Each row has the command, the preferred name, the original name, the original variable and the value (None for flags).
-ALIASES = [
-    (PLAN, "--reconcile", "--mend", "OVNSWAP_PLAN_REMOVE_MEND", None),
-    ("resume", "--reconcile", "--mend", "OVNSWAP_RESUME_MEND", None),
-    ("abort", "--rollback", "--back", "OVNSWAP_ABORT_BACK", None),
-    (PLAN, "--ovs-batch-size", "--agents-at-once", "OVNSWAP_PLAN_REMOVE_AGENTS_AT_ONCE", "7"),
-    (APPLY, "--no-write-probe", "--no-writes", "OVNSWAP_APPLY_REMOVE_NO_WRITES", None),
-    (PLAN, "--initial-fault", "--begin", "OVNSWAP_BEGIN", f"wipe@{NODE}"),
-    (REHEARSE, "--no-faults", "--calm", "OVNSWAP_REHEARSE_REMOVE_CALM", None),
-    (REHEARSE, "--partial-heal", "--core", "OVNSWAP_REHEARSE_REMOVE_CORE", None),
-    (REHEARSE, "--replay-schedule", "--tape", "OVNSWAP_REHEARSE_REMOVE_TAPE_TEXT", "tape/1;happy"),
-    (REHEARSE, "--other-leader", "--another-leads", "OVNSWAP_REHEARSE_REMOVE_ANOTHER_LEADS", None),
-]
-NEW_VARIABLES = [
-    "OVNSWAP_PLAN_REMOVE_RECONCILE",
-    "OVNSWAP_RESUME_RECONCILE",
-    "OVNSWAP_ABORT_ROLLBACK",
-    "OVNSWAP_PLAN_REMOVE_OVS_BATCH_SIZE",
-    "OVNSWAP_APPLY_REMOVE_NO_WRITE_PROBE",
-    "OVNSWAP_INITIAL_FAULT",
-    "OVNSWAP_REHEARSE_REMOVE_NO_FAULTS",
-    "OVNSWAP_REHEARSE_REMOVE_PARTIAL_HEAL",
-    "OVNSWAP_REHEARSE_REMOVE_REPLAY_SCHEDULE",
-    "OVNSWAP_REHEARSE_REMOVE_OTHER_LEADER",
+# Each row has the command, the option, its variable and the value (None for flags).
+OPTIONS = [
+    (PLAN, "--reconcile", "OVNSWAP_PLAN_REMOVE_RECONCILE", None),
+    ("resume", "--reconcile", "OVNSWAP_RESUME_RECONCILE", None),
+    ("abort", "--rollback", "OVNSWAP_ABORT_ROLLBACK", None),
+    (PLAN, "--ovs-batch-size", "OVNSWAP_PLAN_REMOVE_OVS_BATCH_SIZE", "7"),
+    (APPLY, "--no-write-probe", "OVNSWAP_APPLY_REMOVE_NO_WRITE_PROBE", None),
+    (PLAN, "--initial-fault", "OVNSWAP_INITIAL_FAULT", f"wipe@{NODE}"),
+    (REHEARSE, "--no-faults", "OVNSWAP_REHEARSE_REMOVE_NO_FAULTS", None),
+    (REHEARSE, "--partial-heal", "OVNSWAP_REHEARSE_REMOVE_PARTIAL_HEAL", None),
+    (REHEARSE, "--replay-schedule", "OVNSWAP_REHEARSE_REMOVE_REPLAY_SCHEDULE", "tape/1;happy"),
+    (REHEARSE, "--other-leader", "OVNSWAP_REHEARSE_REMOVE_OTHER_LEADER", None),
 ]
 
 
@@ -58,40 +46,18 @@ def parse(command_line: str, **environment: str) -> click.Context:
     return context
 
 
-@pytest.mark.parametrize(("alias", "new_variable"), list(zip(ALIASES, NEW_VARIABLES, strict=True)), ids=NEW_VARIABLES)
-def test_option_aliases_and_their_environment_variables_set_same_value(
-    alias: tuple[str, str, str, str, str | None], new_variable: str
+@pytest.mark.parametrize(("command", "option", "variable", "value"), OPTIONS)
+def test_option_and_its_environment_variable_set_same_value(
+    command: str, option: str, variable: str, value: str | None
 ) -> None:
-    command, preferred, original, old_variable, value = alias
-    expected = parse(f"{command} {original} {value or ''}").params
+    expected = parse(f"{command} {option} {value or ''}").params
 
     assert expected != parse(command).params
-    assert parse(f"{command} {preferred} {value or ''}").params == expected
-    assert parse(command, **{new_variable: value or "1"}).params == expected
-    assert parse(command, **{old_variable: value or "1"}).params == expected
+    assert parse(command, **{variable: value or "1"}).params == expected
 
 
-@pytest.mark.parametrize(("command", "preferred", "original"), [alias[:3] for alias in ALIASES])
-def test_help_shows_preferred_name_first(command: str, preferred: str, original: str) -> None:
-    assert f"{preferred}, {original}" in ovnswap(*command.split(), "--help-all").stdout
-
-
-@pytest.mark.parametrize(
-    ("command", "preferred", "original"), [("abort", "--rollback", "--back"), (REHEARSE, "--no-faults", "--calm")]
-)
-def test_short_help_omits_original_name(command: str, preferred: str, original: str) -> None:
-    words = ovnswap(*command.split(), "-h").stdout.replace(",", " ").split()
-    assert preferred in words
-    assert original not in words
-
-
-def test_new_environment_variable_takes_precedence_over_original_one() -> None:
-    assert parse("abort", OVNSWAP_ABORT_ROLLBACK="0", OVNSWAP_ABORT_BACK="1").params["back"] is False
-    assert parse(PLAN, OVNSWAP_INITIAL_FAULT="wipe@a", OVNSWAP_BEGIN="wipe@b").params["begin"] == ("wipe@a",)
-
-
-@pytest.mark.parametrize(("value", "expected"), [("quorum-loss", True), ("no-majority", True), ("finding", False)])
-def test_stop_on_option_accepts_both_names_for_quorum_loss(value: str, expected: bool) -> None:
+@pytest.mark.parametrize(("value", "expected"), [("quorum-loss", True), ("finding", False)])
+def test_stop_on_option_selects_quorum_loss(value: str, expected: bool) -> None:
     assert RunOptions.from_context(parse(f"{APPLY} --stop-on {value}")).conditions.no_majority is expected
 
 
@@ -104,7 +70,7 @@ def test_at_option_accepts_alias_for_node_role(alias: str, role: str) -> None:
     assert [fault.node for fault in run.call_args.args[0].hits] == [role]
 
 
-@pytest.mark.parametrize(("name", "sent"), [("clear", "mend"), ("mend", "mend"), ("crash", "crash")])
+@pytest.mark.parametrize(("name", "sent"), [("clear", "mend"), ("crash", "crash")])
 def test_lab_fault_command_translates_alias_to_original_fault_name(name: str, sent: str) -> None:
     client = "harness.addons.lab.client"
     with (
@@ -117,7 +83,7 @@ def test_lab_fault_command_translates_alias_to_original_fault_name(name: str, se
 
 
 @pytest.mark.parametrize("command", ["abort --rollback", "resume --reconcile", "apply remove a --ovs-batch-size 2"])
-def test_suggested_commands_are_recognized_if_they_use_option_aliases(command: str) -> None:
+def test_suggested_commands_are_recognized_with_procedure_options(command: str) -> None:
     (parsed,) = find_commands(f"run ovnswap {command}; then wait")
 
     assert [parsed.name, *parsed.arguments] == command.split()

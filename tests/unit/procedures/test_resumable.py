@@ -15,9 +15,9 @@ from harness import ClusterSpec, Plan, Refused, create_cluster, resumable, run, 
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY
 from harness.errors import ExitCode, NothingToDo, StepFailed
 from harness.procedures import guarded, steps
-from harness.runner.journal import MemoryJournal
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
+from tests.support.stub_executor import MemoryJournal
 from tests.support.views import B, C, D, healthy
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")

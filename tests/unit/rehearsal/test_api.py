@@ -177,7 +177,9 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     monkeypatch.setattr(campaign, "StopFlag", lambda: stop)
     monkeypatch.setattr(
-        campaign.Controls, "attribution_reason", lambda _self, summary: "caused by the fault" if summary.bad else ""
+        campaign.Controls,
+        "attribution_reason",
+        lambda _self, summary: "caused by the fault" if summary.has_failed else "",
     )
     result = rehearse(removal_plan(), jobs=1, seconds=600.0, **SMALL_REHEARSAL)
     assert (result.tally.runs, result.tally.failed_runs, len(result.tally.attributed_failures)) == (

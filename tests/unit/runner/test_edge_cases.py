@@ -23,11 +23,11 @@ from harness.procedures.steps.repair import find_allowed_leaders
 from harness.procedures.steps.restore import _require_same_schema
 from harness.runner import Progress, run
 from harness.runner.audit import AuditTrail
-from harness.runner.journal import FileJournal, MemoryJournal
+from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, check_files, end_state
 from harness.runner.write_probe import WriteProbe
-from tests.support.stub_executor import StubExecutor
+from tests.support.stub_executor import MemoryJournal, StubExecutor
 from tests.support.views import A, B, C, D, E, healthy
 
 NB, SB = DATABASES

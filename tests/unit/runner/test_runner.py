@@ -19,10 +19,10 @@ from harness.procedures.plan import Plan
 from harness.procedures.remedies import diagnose
 from harness.procedures.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 from harness.runner import MAX_ATTEMPTS, PRECONDITION_TIMEOUT, Pace, Progress, Runner, run
-from harness.runner.journal import FileJournal, MemoryJournal
+from harness.runner.journal import FileJournal
 from harness.runner.runner import DEFAULT_RESUME_ADVICE
 from tests.support.messages import numbers_in, unresponsive
-from tests.support.stub_executor import StubExecutor
+from tests.support.stub_executor import MemoryJournal, StubExecutor
 from tests.support.views import LABEL, Cluster, healthy, names_of
 
 A, B, C, D = names_of(4)

@@ -111,10 +111,6 @@ class PullRequestApproval:
         self._prefix = _hash([name, subject.verb])[:_NAME_DIGITS]
         self._digests[_Scope.EVERYTHING] = self._prefix + self._digests[_Scope.EVERYTHING][_NAME_DIGITS:]
 
-    @property
-    def covers_fault_free_failures(self) -> bool:
-        return bool(self._find_digest(_Scope.FAULT_FREE_FAILURES))
-
     def apply(self, result: GateResult) -> GateResult:
         """Return ``result`` as approved, or else with the digest that would approve it, if there is one."""
         if result.pull_request is None or result.pull_request.has_lost_writes:

@@ -161,8 +161,6 @@ class ScriptRun:
     """The steps derived from the script's changes, as (change number, step) pairs. Empty if a fault was injected."""
     way: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
-    had_faults_before_start: bool = False
-    """Whether all faults were injected before the script started, so that it could have detected them."""
     container_actions: tuple[tuple[float, str], ...] = ()
     """Actions that containers took on their own, such as a leader checker deleting a database."""
     lines_run: frozenset[tuple[str, int]] = frozenset()
@@ -843,7 +841,6 @@ class _RunSupervisor:
                 calls.get(change_log.call),
                 tuple(self._observer.observed_steps),
             ),
-            had_faults_before_start=bool(hits) and not any(hit.step for hit in hits),
             container_actions=self._cluster.told(),
             lines_run=lines_run,
             unmatched_hosts=tuple(change_log.unmatched_hosts),

@@ -12,7 +12,7 @@ from harness.addons.gate.subject import built_in_subjects
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
-from harness.rehearsal.control_run import explain_foreign_pause
+from harness.rehearsal.control_run import Controls
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants
 from tests.support import step_lookup
@@ -43,8 +43,8 @@ def test_pause_after_final_resume_is_exempt(late_pause: RunSummary) -> None:
 
 def test_pause_does_not_exempt_other_problem(late_pause: RunSummary) -> None:
     other = "P13: deployment/ovn-central was left with minReadySeconds 30 (originally 0)"
-    assert explain_foreign_pause(late_pause)
-    assert not explain_foreign_pause(replace(late_pause, problems=build_reasons(*late_pause.problems, other)))
+    assert Controls().attribution_reason(late_pause)
+    assert not Controls().attribution_reason(replace(late_pause, problems=build_reasons(*late_pause.problems, other)))
 
 
 @pytest.mark.parametrize("fault", ["1:before:foreign-pause", "23:during:operator-dies"])
