@@ -346,7 +346,7 @@ class _ControllerProcesses:
 
     def list_unsupported_changes(self) -> tuple[str, ...]:
         """Return the workloads in the manifests and the controller's changes that the lab did not simulate."""
-        requests = self._lab.server.call_between_requests(lambda: list(self._lab.server.unsupported_requests))
+        requests = self._lab.server.call_between_requests(lambda: self._lab.server.unsupported_requests)
         commands = (assess_unsupported(RecordedRequest(0.0, what, ""), (), shell=False) for what in requests)
         return (*self._skipped_workloads, *(command.what for command in commands if command.changes))
 
@@ -372,7 +372,7 @@ class _ControllerProcesses:
         for items in filter(None, batches):
             file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}, default=str))
             self._kubectl("apply --validate=false --server-side --force-conflicts -f /lab/manifests.json >/dev/null")
-        lab.server.call_between_requests(lab.server.unsupported_requests.clear)
+        lab.server.call_between_requests(lab.server.unsupported_calls.clear)
 
     def _kubectl(self, arguments: str) -> str:
         """Run kubectl in the sandbox and return its output. If it fails, raise :class:`BadInput` with the output."""

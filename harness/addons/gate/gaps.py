@@ -10,12 +10,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from harness.addons.lab.kube.pod_commands import SkippedWorkload
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.util.tagged_text import has_tag
 
 if TYPE_CHECKING:
     from harness.addons.gate.subject import Subject
@@ -49,7 +47,7 @@ def describe_unsupported(command: UnsupportedCommand) -> str:
 
 def advise_without_stub(commands: Iterable[UnsupportedCommand]) -> str:
     """Return the next step for unsupported ``commands`` that a stub cannot replace."""
-    if any(has_tag(command.what, SkippedWorkload.UNKNOWN_COMMAND) for command in commands):
+    if any(command.is_skipped_workload for command in commands):
         return "to test the pod's command, run it directly in a copy of the script, or with kubectl exec or ssh"
     return "remove these lines to get a verdict on the rest, or test them on a disposable cluster"
 

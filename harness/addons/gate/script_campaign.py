@@ -95,7 +95,6 @@ from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
 from harness.util.signals import stop_on_signals
-from harness.util.tagged_text import has_tag
 
 FAULTS = tuple(name for name, fault in catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
@@ -838,11 +837,7 @@ def _lint_changes(procedure: Runbook | None, result: ScriptRun) -> list[LintFind
     ]
     if result.code == 0:
         return relevant
-    return [
-        finding
-        for finding in relevant
-        if finding.line < procedure.steps[-1].line or not has_tag(finding.seen, RunbookProblem.OMISSION)
-    ]
+    return [finding for finding in relevant if finding.line < procedure.steps[-1].line or not finding.is_omission]
 
 
 def _add_observed_rollout(procedure: Runbook, run: ScriptRun) -> Runbook:

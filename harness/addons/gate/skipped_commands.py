@@ -45,5 +45,5 @@ def advise_on_skipped_commands(runs: Iterable[ScriptRun]) -> str:
     affected = [run for run in runs if run.skipped_commands]
     if not affected:
         return ""
-    advice = suggest_stubs(name for run in affected for name in run.missing_programs)
+    advice = suggest_stubs(call for run in affected for call in run.missing_programs)
     return advice or advise_without_stub(command for run in affected for command in run.skipped_commands)

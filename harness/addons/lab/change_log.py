@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Sequence
 
 from fake_kube.api_errors import Refusal
@@ -14,6 +14,7 @@ from harness.addons.lab.nodes import helm
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, CallSite
 from harness.addons.lab.nodes.power import NodePower
 from harness.addons.lab.protocols import LabCluster
+from harness.addons.lab.shell._unknown import MissingProgram
 from harness.executor import LabExecutor
 from harness.procedures.request import PlanRequest
 
@@ -41,8 +42,8 @@ class ChangeLog:
         self._call_counts, self._change_count = Counter[str](), 0
         self.fails_next_call = False
         self.failed_calls = 0
-        self.missing_programs: defaultdict[str, set[str]] = defaultdict(set)
-        """The programs that the script called, but that the lab could not run, with the arguments of each call."""
+        self.missing_programs: list[MissingProgram] = []
+        """The script's calls of programs that the lab could not run."""
         self.notes: dict[str, None] = {}
         """Remarks about the run that do not affect its verdict, such as a skipped Ansible play."""
         self.unmatched_hosts: dict[str, None] = {}

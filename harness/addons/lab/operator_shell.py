@@ -25,6 +25,7 @@ from harness.addons.lab.kube.objects import LabObjects
 from harness.addons.lab.kubectl import InProcessKubectl, NeedsRealKubectl
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUIRED_FILE, Containers, NotRunning
 from harness.addons.lab.script_paths import SCRIPT_ROOT, choose_script_directory, join_path
+from harness.addons.lab.shell._unknown import MissingProgram, UnsupportedRequest
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.addons.lab.shell.interpreter import Input, ProgramCall, Shell, ShellHooks, ShellProgram, Unknown
@@ -58,8 +59,8 @@ def run_to_completion(work: Coroutine[Any, Any, int]) -> int:
         return int(stop.value)
 
 
-def _raise_unsupported(message: str) -> None:
-    raise Unknown(message)
+def _raise_unsupported(request: UnsupportedRequest) -> None:
+    raise Unknown(str(request))
 
 
 def _format_call_stack(call: ProgramCall) -> list[str]:
@@ -130,7 +131,7 @@ class OperatorShell(ShellHooks):
         if call.name == "lacking" and self._in_program:  # The lab's own scripts call this to refuse a command.
             raise Unknown(f"{shlex.join(call.words)}: not supported by the lab")
         if program is None:
-            self.changes.missing_programs[call.name].add(" ".join(call.words))
+            self.changes.missing_programs.append(MissingProgram(call.name, tuple(call.words)))
             raise Unknown(f"{call.name}: program not available in the built-in shell")
         started_at = self.cluster.now()
         code = await program(call)

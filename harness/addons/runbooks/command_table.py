@@ -258,6 +258,8 @@ class UnrecognizedLine:
     """The reason why the command would fail or cause damage, if it is recognized but wrong."""
     is_mention: bool = False
     """Whether the file may only mention the command, for example in a sentence. No lab runs such a command."""
+    is_interpreter_limit: bool = False
+    """Whether the interpreter reached its limit on loops or on the size of a value at this line."""
 
 
 @dataclass(frozen=True, slots=True)

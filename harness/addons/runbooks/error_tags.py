@@ -1,4 +1,4 @@
-"""Tags that tell why a runbook could not be read or is incomplete (see :mod:`harness.util.tagged_text`).
+"""The kinds of errors that report why a runbook could not be read or run.
 
 The lint and gate commands use them to decide whether to run a file that they could not read.
 """
@@ -28,11 +28,7 @@ class ReadFailure(Enum):
 
 
 class RunbookProblem(Enum):
-    """Tags for the messages about a runbook line, a lint finding or a run, so that no caller matches their text."""
+    """The reason why a program's run could not be evaluated. It is the ``kind`` of the error."""
 
-    EXECUTION_LIMIT = auto()
-    """The line was not recognized because the interpreter reached its limit on loops or on the size of a value."""
-    OMISSION = auto()
-    """The lint finding reports a missing step. If the program failed early, it may just not have reached that step."""
     NO_EFFECT = auto()
     """The program exited with code 0 and changed nothing."""

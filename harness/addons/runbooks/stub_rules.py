@@ -5,21 +5,20 @@ from __future__ import annotations
 import asyncio
 import posixpath
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from enum import Enum, auto
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from harness.addons.cmdline import detect
 from harness.addons.cmdline.normalize import KUBECTL_PROVIDERS
 from harness.addons.lab.operator_shell import NODE_PROGRAMS
 from harness.addons.lab.sandbox.bubblewrap import EXTERNAL_PROGRAMS, WRAPPER_PROGRAMS
+from harness.addons.lab.shell._unknown import MissingProgram
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.stubs import Stub, get_stubs
 from harness.addons.runbooks.formats.source_file import find_called_files, read_script
 from harness.addons.runbooks.unreached import find_changing_commands, find_effects
 from harness.errors import BadInput
 from harness.util.phrases import join_names
-from harness.util.tagged_text import has_tag, tag
 
 _NAME = re.compile(r"\w[\w.+-]{0,99}", re.ASCII)
 _CLUSTER_TOOL = re.compile(r"kubectl-.*|ovnswap|ovsdb-.*|ov[sn]-\w*ctl|k|dd|shred|ip|init|helmfile|tofu")
@@ -46,13 +45,6 @@ _SHELL_BUILTINS = (
     "wait",
 )
 _SANDBOX_HELPERS = ("lacking", "limited_kubectl", "long_sleep", "long_ssh")
-
-
-class _ProgramUse(Enum):
-    """A tag on the name of a missing program."""
-
-    RECEIVES_CHANGE = auto()
-    """Its arguments contain a command that changes the cluster, so it probably runs that command."""
 
 
 def parse_stubs(values: Iterable[str]) -> tuple[Stub, ...]:
@@ -107,29 +99,22 @@ def check_stubbed_files(path: Path, stubs: Sequence[Stub]) -> None:
             )
 
 
-def list_missing_programs(arguments_by_program: Mapping[str, Iterable[str]]) -> tuple[str, ...]:
-    """Return the names of the programs for :func:`suggest_stubs`, given the arguments of each of their calls."""
-    return tuple(
-        tag(name, _ProgramUse.RECEIVES_CHANGE) if any(map(find_effects, calls)) else name
-        for name, calls in arguments_by_program.items()
-    )
-
-
 def _advise_on_launchers(names: Iterable[str]) -> str:
     return (
         f"to test the command, run it directly, without {join_names(map(repr, names))} (for example: ssh NODE COMMAND)"
     )
 
 
-def suggest_stubs(programs: Iterable[str]) -> str:
+def suggest_stubs(programs: Iterable[MissingProgram]) -> str:
     """Return advice on the missing ``programs``, or "" if there is none.
 
     A stub for a program that runs another command would hide that command, so the advice is to run it directly.
     """
     names, launchers = set[str](), set[str]()
     for program in programs:
-        name = posixpath.basename(program)
-        may_run_change = has_tag(program, _ProgramUse.RECEIVES_CHANGE) and not _explain_refusal(name)
+        name = posixpath.basename(program.name)
+        # A program probably runs a command that it receives as its arguments.
+        may_run_change = bool(find_effects(" ".join(program.arguments))) and not _explain_refusal(name)
         if name in _LAUNCHERS or may_run_change:
             launchers.add(name)
         else:

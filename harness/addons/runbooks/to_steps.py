@@ -26,7 +26,6 @@ from harness.cluster.tls import find_real_tls
 from harness.procedures import steps
 from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import find_main_container
-from harness.util.tagged_text import find_tag
 
 _UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
 
@@ -55,9 +54,9 @@ def convert_to_steps(
             unclear.append(UnrecognizedLine(call.line, call.text, f"namespace {namespace}, not {call.namespace}", why))
             continue
         change = converter.record_upgrade(call)
-        if harm := find_tag(change, KnownHarm):
-            expected = f"the cluster's {harm.setting}; {harm.fix}"
-            unclear.append(UnrecognizedLine(call.line, call.text, expected, harm.why))
+        if isinstance(change, KnownHarm):
+            expected = f"the cluster's {change.setting}; {change.fix}"
+            unclear.append(UnrecognizedLine(call.line, call.text, expected, change.why))
         elif change:
             untried.append(UnsimulatedCommand(call.line, call.text, change))
         try:
@@ -100,7 +99,7 @@ class _StepConverter:
         self._upgrade: ChartUpgrade | None = None
         """The latest Helm upgrade, whose values the next one may reuse."""
 
-    def record_upgrade(self, call: RunbookCommand) -> str:
+    def record_upgrade(self, call: RunbookCommand) -> str | KnownHarm:
         """Store the values of a Helm upgrade, and describe any change that is not simulated. Ignore other commands."""
         if call.upgrade is None:
             return ""

@@ -25,6 +25,7 @@ from harness.addons.lab.nodes.backends import prepare
 from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.addons.lab.operator_shell import CONTAINER_DB_DIRECTORY, DEFAULT_VARIABLES, HOME, NODE_PROGRAMS
 from harness.addons.lab.shell import interpreter
+from harness.addons.lab.shell._unknown import MissingProgram
 from harness.addons.lab.shell.file_tools import parse_file_arguments
 from harness.addons.lab.shell.filesystem import FileTree
 from harness.addons.lab.shell.interpreter import Ended, Endless, LoopControl, Shell, ShellProgram, Unknown
@@ -37,7 +38,6 @@ from harness.addons.runbooks.command_table import (
     RunbookCommand,
     UnrecognizedLine,
 )
-from harness.addons.runbooks.error_tags import RunbookProblem
 from harness.addons.runbooks.formats.source_file import Heading, SourceCommand, decode_placeholders, encode_placeholders
 from harness.addons.runbooks.player import RunbookInterpreter, is_piped_to_commands
 from harness.addons.runbooks.stub_rules import suggest_stubs
@@ -47,7 +47,6 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.util.quoting import NODE_CONDITION
-from harness.util.tagged_text import tag
 
 MAX_COMMANDS = 1000
 """The maximum number of commands to record. A long runbook has about 50."""
@@ -218,9 +217,7 @@ class CommandTracer(RunbookInterpreter):
             raise error
         expected = f"a command that the interpreter supports ({error})"
         is_interpreter_limit = isinstance(error, Endless) and not isinstance(error, _TooManyCommands)
-        self._record_unrecognized(
-            shell, tag(expected, RunbookProblem.EXECUTION_LIMIT) if is_interpreter_limit else expected
-        )
+        self._record_unrecognized(shell, expected, is_interpreter_limit=is_interpreter_limit)
         if isinstance(error, Endless):
             raise Over(error)
         self._leave_failing_loop(shell)
@@ -254,10 +251,12 @@ class CommandTracer(RunbookInterpreter):
             else (self._part.line, self._part.text)
         )
 
-    def _record_unrecognized(self, shell: Shell, expected: str) -> None:
+    def _record_unrecognized(self, shell: Shell, expected: str, *, is_interpreter_limit: bool = False) -> None:
         line, text = self._current_line(shell)
         if not any(isinstance(record.found, UnrecognizedLine) and record.found.line == line for record in self.records):
-            self.records.append(TracedCommand(UnrecognizedLine(line, text.partition("\n")[0], expected)))
+            first_line = text.partition("\n")[0]
+            unrecognized = UnrecognizedLine(line, first_line, expected, is_interpreter_limit=is_interpreter_limit)
+            self.records.append(TracedCommand(unrecognized))
 
     def shell_in(self, namespace: str, name: str) -> tuple[str, Shell]:
         """Open a shell in the pod or node ``name``. If the lab has no such pod or node, use the target node or its pod.
@@ -434,7 +433,7 @@ class CommandTracer(RunbookInterpreter):
             raise _TooManyCommands(f"more than {MAX_COMMANDS} commands")
         output = tuple(output_line for _, output_line in self._part.output)
         seen = self._part.is_output_checked or (self.page and not self._is_unattended)
-        if isinstance(parsed, str) and (advice := suggest_stubs([call.name])):
+        if isinstance(parsed, str) and (advice := suggest_stubs([MissingProgram(call.name)])):
             parsed += f"; {advice}"
         entry = (
             UnrecognizedLine(line, text, parsed)

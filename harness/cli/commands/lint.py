@@ -36,7 +36,6 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
 from harness.procedures.plan import is_python_procedure
 from harness.report import json_data
-from harness.util.tagged_text import has_tag
 
 
 def _read_procedures(
@@ -156,12 +155,12 @@ def _read_or_run(
     )
     arguments, primary = context.meta[programs.ARGUMENTS], None
     if parse_error is None:
-        unclear = [line.expected for procedure in procedures for line in procedure.unclear if not line.fails]
+        unclear = [line for procedure in procedures for line in procedure.unclear if not line.fails]
         should_run = (
             (is_program or _has_only_unknown_commands(procedures, findings))
             and not exported_plans.is_export(content)
             and bool(unclear or arguments)
-            and not any(has_tag(expected, RunbookProblem.EXECUTION_LIMIT) for expected in unclear)
+            and not any(line.is_interpreter_limit for line in unclear)
         )
         if (
             not should_run

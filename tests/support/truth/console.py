@@ -48,7 +48,7 @@ def run_command(lab: Lab, text: str, timeout: float = LINE_TIMEOUT) -> ShellResu
     except Over:
         raise Endless("the command timed out") from None
     for command in shell.containers.unknown:
-        raise Unknown(command)
+        raise Unknown(str(command))
     # Use the error prefixes of the real kubectl.
     output = out.decode().replace("kubectl: error dialing", "Error from server: error dialing")
     return ShellResult(code, output.replace("kubectl: unable to", "error: unable to"))

@@ -22,7 +22,6 @@ from harness.addons.cmdline.version_changes import describe_chart_change
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
-from harness.util.tagged_text import tag
 
 _MEMBER_ASSIGNMENT = re.compile(rf"\b({CHART_V1.members}|{CHART_V2.members})=(?:\{{[^}}]*\}}|(?:\\.|[^,])*)")
 _IMAGE_PARTS = ("tag", "registry", "repository")
@@ -34,12 +33,16 @@ _Settings = dict[tuple[str, ...], object]
 
 @dataclass(frozen=True, slots=True)
 class KnownHarm:
-    """The tag of a change that is not simulated, but is known to cost quorum. It has the reason and the fix."""
+    """A change that is not simulated, but is known to cost quorum."""
 
+    problem: str
     why: str
     fix: str
     setting: str = "TLS setting"
     """The property of the cluster that the upgrade has to keep."""
+
+    def __str__(self) -> str:
+        return f"{self.problem} ({self.why}) -> {self.fix}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +103,7 @@ class ChartUpgrade:
 
     def describe_unsimulated(
         self, view: ClusterView, *, has_tls: bool | None = None, installed_replicas: int | None = None
-    ) -> str:
+    ) -> str | KnownHarm:
         """Describe a change that the lab cannot simulate on the cluster ``view``, or return "" if there is none.
 
         ``has_tls`` is whether the real cluster uses TLS, or None if that is unknown. A lab itself never does.
@@ -148,7 +151,7 @@ class ChartUpgrade:
     def _has_replica_count(self, release: str) -> bool:
         return self.chart.keys is CHART_V1 and release.startswith(chart_keys.OLD_CHART_RELEASES)
 
-    def _describe_wrong_replica_count(self, view: ClusterView, installed_replicas: int | None) -> str:
+    def _describe_wrong_replica_count(self, view: ClusterView, installed_replicas: int | None) -> str | KnownHarm:
         """Describe a replica count that differs from the length of the member list, or return "" if they match."""
         name, release = chart_keys.REPLICA_COUNT, view.versions.kube_ovn
         if not self._has_replica_count(release):
@@ -173,7 +176,7 @@ class ChartUpgrade:
         quorum = majority(min(member_count, current_replicas))
         if self.addresses and replicas in map(str, range(quorum)):
             why = f"the chart of {release} scales ovn-central to {replicas} of {member_count} members, below quorum"
-            return tag(f"{setting} stops members ({why}) -> {fix}", KnownHarm(why, fix, "replica count"))
+            return KnownHarm(f"{setting} stops members", why, fix, setting="replica count")
         cause = f"the chart of {release} uses it although the list has {member_count} members"
         return f"{setting} is not simulated ({cause}) -> {fix}"
 
@@ -184,7 +187,7 @@ class ChartUpgrade:
             return None if self.keeps_installation else False
         return False if value is None else value
 
-    def _describe_tls_change(self, has_tls: bool | None) -> str:
+    def _describe_tls_change(self, has_tls: bool | None) -> str | KnownHarm:
         name, value = self.chart.keys.tls, self._find_tls()
         if value is None or value is bool(has_tls) or (value == "true" and has_tls):
             return ""
@@ -194,7 +197,7 @@ class ChartUpgrade:
             return f"the Helm value {name}={_format_value(value)} is not simulated ({cause}) -> {fix}"
         why = "a restarted member cannot connect to the others with another protocol, so the rollout loses quorum"
         fix = f"set {name}={_format_value(has_tls)}, or omit that value and add --reuse-values"
-        return tag(f"the upgrade turns TLS {'on' if value else 'off'} ({why}) -> {fix}", KnownHarm(why, fix))
+        return KnownHarm(f"the upgrade turns TLS {'on' if value else 'off'}", why, fix)
 
     def _look_up_changed(self, name: str, default: object) -> object:
         """Return the user's value ``name``, or else a local chart's unless that is still the ``default``.

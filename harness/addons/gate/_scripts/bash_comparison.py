@@ -87,7 +87,8 @@ def _compare_runs(interpreted: ScriptRun, real: ScriptRun, *, is_interrupted: bo
     if not difference:
         return BashCheck(BashOutcome.SAME)
     # If the sandbox could not run a command, the difference does not show that the interpreter is wrong.
-    if missing := [name for name in real.missing_programs if name not in interpreted.missing_programs]:
+    also_missing = {program.name for program in interpreted.missing_programs}
+    if missing := [program.name for program in real.missing_programs if program.name not in also_missing]:
         return BashCheck(BashOutcome.NOT_CHECKED, f"the sandbox cannot run {missing[0]}", f"install {missing[0]}")
     if real.misled < interpreted.misled and not interpreted.refused:
         return BashCheck(BashOutcome.NOT_CHECKED, f"the sandbox cannot run {real.refused[0].what}")

@@ -18,6 +18,7 @@ from harness.addons.lab.kube.derived_objects import DerivedObjects
 from harness.addons.lab.kube.events import Events
 from harness.addons.lab.kube.pod_commands import describe_unknown_command
 from harness.addons.lab.protocols import LabCluster
+from harness.addons.lab.shell._unknown import SkippedWorkload, UnsupportedRequest
 
 _TIMESTAMP_FIELDS = (
     *("creationTimestamp", "deletionTimestamp", "finishedAt", "firstTimestamp", "lastHeartbeatTime", "lastTimestamp"),
@@ -48,7 +49,7 @@ class LabObjects:
         self.changed = asyncio.Event()
         self.watches_delayed = False
         self.watched_changes = 0
-        self.report_unsupported: Callable[[str], None] = lambda _description: None
+        self.report_unsupported: Callable[[UnsupportedRequest], None] = lambda _request: None
         """The callback for a workload that a client has written, but whose effect the lab does not simulate."""
         self._store = cluster.kube.store
         self._kube = cluster.kube
@@ -260,7 +261,7 @@ class LabObjects:
     def _check_commands(self, item: Object, previous: Object | None, *, dry: bool = False, **_how: Any) -> None:
         """Report a workload with an unknown command. The write succeeds, so the client continues as in production."""
         if not dry and (description := describe_unknown_command(item, previous)):
-            self.report_unsupported(description)
+            self.report_unsupported(SkippedWorkload(description))
 
     def delete(self, resource: Resource, namespace: str, name: str, *, evicts: bool = False, **how: Any) -> Object:
         """Delete an object and return its last state, or its current state if it is still terminating.

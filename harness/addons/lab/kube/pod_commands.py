@@ -9,12 +9,10 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
-from enum import Enum, auto
 
 from fake_kube.objects import Object
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER, get_chart_container
-from harness.util.tagged_text import tag
 
 _POD_SPEC_PATHS = {
     "Pod": ("spec",),
@@ -39,12 +37,6 @@ _KUBE_OVN_STATEMENT = re.compile(
 """The commands of Kube-OVN's own containers and probes, and those of its init container ``hostpath-init``."""
 
 
-class SkippedWorkload(Enum):
-    """The tag of the message about a workload that the lab does not simulate."""
-
-    UNKNOWN_COMMAND = auto()
-
-
 def describe_unknown_command(item: Object, previous: Object | None = None) -> str:
     """Return why the object ``item`` cannot be simulated, or "" if all of its commands are harmless.
 
@@ -53,10 +45,9 @@ def describe_unknown_command(item: Object, previous: Object | None = None) -> st
     known = [*_find_unknown_commands(previous)] if previous is not None else []
     for container, command in _find_unknown_commands(item):
         if (container, command) not in known:
-            return tag(
+            return (
                 f"{item['kind'].lower()}/{item['metadata']['name']} may change the cluster, but the lab does not run "
-                f"pod commands (container {container}: {command[:80]}); to test the command, run it directly",
-                SkippedWorkload.UNKNOWN_COMMAND,
+                f"pod commands (container {container}: {command[:80]}); to test the command, run it directly"
             )
     return ""
 

@@ -13,9 +13,10 @@ from harness.addons.lab.nodes.helm import HelmRelease
 from harness.addons.lab.nodes.power import NodePower
 from harness.addons.lab.nodes.system_tools import system_programs
 from harness.addons.lab.protocols import LabCluster
+from harness.addons.lab.shell._unknown import MissingProgram, UnsupportedRequest
 from harness.addons.lab.shell.coreutils import standard_programs
 from harness.addons.lab.shell.filesystem import FileTree, Mount, ProcessFiles
-from harness.addons.lab.shell.interpreter import Shell, ShellProgram, Streams, Unknown, describe_missing_program
+from harness.addons.lab.shell.interpreter import Shell, ShellProgram, Streams, Unknown
 
 NODE_SHELL_NAMESPACE = "ovnswap-nodes"
 """A hidden namespace whose pods represent the nodes. The lab's ssh program reaches a node by an exec into them."""
@@ -58,7 +59,7 @@ class Containers:
         *,
         power: NodePower | None = None,
     ) -> None:
-        self.unknown: dict[str, dict[CallSite, float]] = {}
+        self.unknown: dict[UnsupportedRequest, dict[CallSite, float]] = {}
         self.stubs: Mapping[str, ShellProgram] = {}
         """The stubbed programs, which exist on every node and in every container."""
         self._current_call = called
@@ -158,19 +159,19 @@ class Containers:
         programs |= self.nodes.programs(node, self._clock.sleep)
         return Shell({**self.stubs, **programs, **(extra_programs or {})}, files, variables, self.record_unsupported)
 
-    def record_unsupported(self, description: str, line: int = 0) -> None:
+    def record_unsupported(self, request: UnsupportedRequest, line: int = 0) -> None:
         """Record a request that the lab does not support.
 
         Pass the script's current ``line`` if the request may come from a command that the change log does not record.
         """
         text, lines, files = self._current_call()
         call = (text, (line,), ()) if line and line not in lines else (text, lines, files)
-        self.unknown.setdefault(description, {}).setdefault(call, self._cluster.now())
+        self.unknown.setdefault(request, {}).setdefault(call, self._cluster.now())
 
     async def run(self, shell: Shell, argv: list[str], streams: Streams) -> int | None:
         """Run a program without shell parsing. Return its exit code, or None if the program is not found."""
         if posixpath.basename(argv[0]) not in shell.programs and not shell.place:
-            self.record_unsupported(describe_missing_program(argv))
+            self.record_unsupported(MissingProgram(argv[0], tuple(argv[1:])))
             return None
         try:
             return await shell.call(argv, streams)

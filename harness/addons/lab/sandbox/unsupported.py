@@ -57,6 +57,8 @@ class UnsupportedCommand:
     decides: bool
     file: str = ""
     """The file that contains ``line``, if it is a file that the program calls."""
+    is_skipped_workload: bool = False
+    """Whether the command creates or changes a workload whose own command the lab does not run."""
 
     def as_dict(self) -> dict[str, object]:
         """Return the form for JSON output."""

@@ -50,6 +50,7 @@ from harness.addons.lab.server.event_loop import guarded_loop
 from harness.addons.lab.server.exec_spdy import SpdySocket
 from harness.addons.lab.server.exec_websocket import PROTOCOLS, ExecChannels, run_interactive_shell
 from harness.addons.lab.server.rbac import AccessControl, RequestAttributes, User
+from harness.addons.lab.shell._unknown import MissingProgram, UnsupportedRequest
 from harness.addons.lab.shell.interpreter import Unknown
 from harness.addons.lab.state_dirs import HOST
 from harness.addons.lab.stubs import Stub
@@ -115,18 +116,23 @@ class ApiServer(ChangeLog):
         return InProcessKubectl(self, self.objects, self._containers)
 
     @property
-    def unsupported_requests(self) -> dict[str, dict[CallSite, float]]:
-        """The requests that the lab received but does not support."""
+    def unsupported_calls(self) -> dict[UnsupportedRequest, dict[CallSite, float]]:
+        """The requests that the lab received but does not support, with the time of the first call from each site."""
         return self._containers.unknown
+
+    @property
+    def unsupported_requests(self) -> list[str]:
+        """The descriptions of the requests in :attr:`unsupported_calls`."""
+        return [str(request) for request in self.unsupported_calls]
 
     @property
     def helm_assumptions(self) -> tuple[Assumption, ...]:
         """The assumptions under which the lab simulated the program's Helm upgrades."""
         return self._containers.helm_release.assumptions
 
-    def record_unsupported(self, description: str) -> None:
+    def record_unsupported(self, request: UnsupportedRequest) -> None:
         """Record that the current command has an effect that the lab does not simulate."""
-        self._containers.record_unsupported(description)
+        self._containers.record_unsupported(request)
 
     def report_inconsistent_data(self, node: str) -> None:
         """Make the servers on ``node`` report inconsistent data in their storage status."""
@@ -206,7 +212,7 @@ class ApiServer(ChangeLog):
                 elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
                     self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
             if verb == "lacking" and (argv := strip_wrappers(args)):
-                self.missing_programs[argv[0]].add(" ".join(argv[1:]))
+                self.missing_programs.append(MissingProgram(argv[0], tuple(argv[1:])))
             if verb in ("lacking", "unsupported"):
                 self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
             if verb == "pause":

@@ -1,14 +1,33 @@
-"""The error with which the lab's shell declines a command, so that the script runs in the sandbox instead."""
+"""The commands that the lab does not support, and the error that makes a script run in the sandbox instead."""
 
 from dataclasses import dataclass
+
+from harness.addons.cmdline.helm.charts import KnownHarm
 
 
 @dataclass(frozen=True, slots=True)
 class MissingProgram:
-    """The tag of an unsupported command whose program does not exist on the lab's nodes or in its containers."""
+    """A call of a program that does not exist in the lab, on its nodes or in its containers."""
 
     name: str
-    arguments: str = ""
+    arguments: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{' '.join((self.name, *self.arguments))}: program not available"
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedWorkload:
+    """A workload with a command that may change the cluster. The lab does not run the commands of pods."""
+
+    description: str
+
+    def __str__(self) -> str:
+        return self.description
+
+
+UnsupportedRequest = str | MissingProgram | SkippedWorkload | KnownHarm
+"""A request that the lab does not support. It is only a description unless the gate treats it specially."""
 
 
 class Unknown(Exception):

@@ -19,12 +19,11 @@ from typing import NamedTuple
 from tree_sitter import Node
 
 from harness.addons.cmdline import bash_grammar
-from harness.addons.lab.shell._unknown import MissingProgram as MissingProgram  # noqa: PLC0414
+from harness.addons.lab.shell._unknown import MissingProgram, UnsupportedRequest
 from harness.addons.lab.shell.expansion import Unset, WordExpander, glob_to_regex, remove_quote_marks
 from harness.addons.lab.shell.expressions import MAX_VALUE_LENGTH
 from harness.addons.lab.shell.expressions import Unknown as Unknown  # noqa: PLC0414
 from harness.addons.lab.shell.filesystem import NoFile, NotSimulated, ProcessFiles, as_bytes
-from harness.util.tagged_text import tag
 
 OutputWriter = Callable[[bytes], None]
 MAX_LOOP_ITERATIONS = 10_000
@@ -167,7 +166,7 @@ class ShellHooks:
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
         if program is not None:
             return await program(call)
-        call.shell.record_unsupported(describe_missing_program([call.name, *call.words]))
+        call.shell.record_unsupported(MissingProgram(call.name, tuple(call.words)))
         call.streams.err(f"{call.shell.name}: 1: {call.name}: not found\n".encode())
         return 127
 
@@ -180,11 +179,6 @@ class ShellHooks:
     def fail(self, shell: Shell, error: Exception) -> int:
         """Handle an ``error`` from a statement. Raise it to exit the shell, or return an exit code to continue."""
         raise error
-
-
-def describe_missing_program(argv: Sequence[str]) -> str:
-    """Return the description of a command whose program a node or container does not have."""
-    return tag(f"{' '.join(argv)}: program not available", MissingProgram(argv[0], " ".join(argv[1:])))
 
 
 def _child_by_field(node: Node, name: str) -> Node:
@@ -259,7 +253,7 @@ class Shell:
     programs: Mapping[str, ShellProgram]
     files: ProcessFiles
     variables: dict[str, str]
-    record_unsupported: Callable[[str], None]
+    record_unsupported: Callable[[UnsupportedRequest], None]
     parameters: list[str] = field(default_factory=list)
     functions: dict[str, Frame] = field(default_factory=dict)
     name: str = "sh"

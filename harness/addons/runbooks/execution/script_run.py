@@ -27,7 +27,8 @@ from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
 from harness.addons.lab.sandbox import bubblewrap
 from harness.addons.lab.sandbox.clock import SandboxClock
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand, assess_unsupported
-from harness.addons.lab.shell.interpreter import Endless, MissingProgram, TooLong, Unknown
+from harness.addons.lab.shell._unknown import MissingProgram, SkippedWorkload, UnsupportedRequest
+from harness.addons.lab.shell.interpreter import Endless, TooLong, Unknown
 from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.addons.lab.stubs import get_stubs
 from harness.addons.lab.workloads import watch_image_changes
@@ -47,7 +48,7 @@ from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
 from harness.addons.runbooks.formats.member_groups import MEMBER_GROUPS
 from harness.addons.runbooks.formats.source_file import decode_placeholders, rewrite_script_paths
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
-from harness.addons.runbooks.stub_rules import list_missing_programs, suggest_stubs
+from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
@@ -87,7 +88,7 @@ from harness.runner.explain.stalls import select_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
-from harness.util.tagged_text import find_tag, keep_tags, tag
+from harness.util.tagged_text import tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -179,7 +180,7 @@ class ScriptRun:
     """The nodes whose member the script stopped with a pod deletion, a drain or a reboot, in order."""
     has_failed_call: bool = False
     """Whether an injected fault made one of the script's calls fail."""
-    missing_programs: tuple[str, ...] = ()
+    missing_programs: tuple[MissingProgram, ...] = ()
     """The programs that the script called, but that the lab could not run."""
     has_stopped_machine: bool = False
     """Whether one of the script's commands rebooted or powered off a node."""
@@ -558,7 +559,7 @@ def run_script(
             except Unknown as unknown:
                 why = f"line {player.line}: {_format_command(str(unknown))}"
                 player.containers.record_unsupported(str(unknown), player.line)
-                advice = suggest_stubs(list_missing_programs(changes.missing_programs))
+                advice = suggest_stubs(changes.missing_programs)
             if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
@@ -608,7 +609,7 @@ def run_script(
                 lab.server.objects,
                 code,
                 lab.read_output(),
-                lab.server.unsupported_requests,
+                lab.server.unsupported_calls,
                 helm_assumptions=lab.server.helm_assumptions,
                 max_stall=max_stall,
             )
@@ -641,7 +642,7 @@ def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) 
 
 def _format_command(text: str) -> str:
     """Return the description of an unsupported command on one line, with its placeholders as the file has them."""
-    return keep_tags(" ".join(decode_placeholders(text).split()), text)
+    return " ".join(decode_placeholders(text).split())
 
 
 def sandbox_unavailable_reason() -> str:
@@ -758,7 +759,7 @@ class _RunSupervisor:
         objects: LabObjects,
         code: int | None,
         output: str,
-        noted: Mapping[str, Mapping[CallSite, float]],
+        noted: Mapping[UnsupportedRequest, Mapping[CallSite, float]],
         *,
         helm_assumptions: tuple[Assumption, ...],
         max_stall: float | None,
@@ -789,21 +790,21 @@ class _RunSupervisor:
             for call in change_log.calls
         }
         missing = [
-            program.locate_request(RecordedRequest(at, _format_command(what), "", 0, *by))
+            (program.locate_request(RecordedRequest(at, _format_command(str(what)), "", 0, *by)), what)
             for what in noted
             for by, at in noted[what].items()
         ]
-        harmful = [request for request in missing if find_tag(request.what, KnownHarm)]
-        missing = [request for request in missing if request not in harmful]
+        harmful = [request for request, what in missing if isinstance(what, KnownHarm)]
+        missing = [(request, what) for request, what in missing if not isinstance(what, KnownHarm)]
         refused, misled = [], math.inf
-        missing_programs = {name: set(arguments) for name, arguments in change_log.missing_programs.items()}
+        missing_programs = list(change_log.missing_programs)
         # If the lab could not install a database file, the state of the databases says nothing about the script.
         skipped_copies = [
             request
-            for request in missing
+            for request, _ in missing
             if _WRITES_DATABASE_FILE.search(request.typed) and assess_unsupported(request, (), shell=False).changes
         ]
-        for request in missing:
+        for request, what in missing:
             unsupported = assess_unsupported(
                 request, program.file_contents[request.file].splitlines(), shell=program.command[0] == "bash"
             )
@@ -812,11 +813,19 @@ class _RunSupervisor:
             ended = is_last_call if code is None else bool(code) and (is_last_call or not hits)
             where = program.to_display_location(request)
             decides = unsupported.decides or ended or request in skipped_copies
-            refused.append(replace(unsupported, decides=decides, line=where.line, file=where.file))
+            refused.append(
+                replace(
+                    unsupported,
+                    decides=decides,
+                    line=where.line,
+                    file=where.file,
+                    is_skipped_workload=isinstance(what, SkippedWorkload),
+                )
+            )
             if decides or unsupported.changes:
                 misled = min(misled, request.at)
-                if missing_program := find_tag(request.what, MissingProgram):
-                    missing_programs.setdefault(missing_program.name, set()).add(missing_program.arguments)
+                if isinstance(what, MissingProgram):
+                    missing_programs.append(what)
         # After an unsupported command, such as `helm get values`, an upgrade may lack values that it has in production.
         harmful = [program.to_display_location(request) for request in harmful if request.at < misled]
         # A script that restores database files must stop the servers, so a loss of quorum is expected.
@@ -851,7 +860,7 @@ class _RunSupervisor:
             unknown_objects=objects.list_unknown_objects(),
             stopped_nodes=tuple(self._actions.stopped_nodes),
             has_failed_call=change_log.failed_calls > 0,
-            missing_programs=list_missing_programs(missing_programs),
+            missing_programs=tuple(dict.fromkeys(missing_programs)),
             overlapping_shutdowns=change_log.power.list_overlapping(members),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),

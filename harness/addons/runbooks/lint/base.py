@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from harness.addons.runbooks.reader import Runbook
@@ -34,6 +34,7 @@ class LintFinding:
         why: The consequence of the problem.
         fact: The URL of a public reference, or the command that explains the rule.
         fix: The suggested correction.
+        is_omission: Whether the problem is an :class:`Omission`.
     """
 
     rule: str
@@ -44,6 +45,7 @@ class LintFinding:
     why: str
     fact: str
     fix: str
+    is_omission: bool = False
 
     def as_dict(self) -> dict[str, Any]:
         """Return the form for JSON output."""
@@ -128,7 +130,14 @@ class LintContext:
         )
 
 
-LintProblems = Iterator[tuple[int, str]]
+@dataclass(frozen=True, slots=True)
+class Omission:
+    """A missing step. If a program failed early, it may just not have reached that step."""
+
+    description: str
+
+
+LintProblems = Iterator[tuple[int, str | Omission]]
 """The (line, problem) pairs that a check yields."""
 
 
@@ -147,8 +156,10 @@ class Rule:
     hazards: tuple[int, ...] = ()
     """The numbers of the known hazards that the rule detects (see ``scenarios/corpus``)."""
 
-    def finding(self, file: str, line: int, problem: str) -> LintFinding:
-        return LintFinding(self.id, self.level, file, line, problem, self.consequence, self.reference, self.fix)
+    def finding(self, file: str, line: int, problem: str | Omission) -> LintFinding:
+        seen = problem.description if isinstance(problem, Omission) else problem
+        finding = LintFinding(self.id, self.level, file, line, seen, self.consequence, self.reference, self.fix)
+        return replace(finding, is_omission=isinstance(problem, Omission))
 
 
 DEFAULT_FIX = "restore the exported steps, or generate a new plan with `ovnswap plan`"

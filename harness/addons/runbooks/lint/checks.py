@@ -6,8 +6,7 @@ from collections.abc import Collection, Iterator
 from itertools import takewhile
 
 from harness.addons.runbooks.command_table import PLUGIN_RESTORE, UNKNOWN_HOST
-from harness.addons.runbooks.error_tags import RunbookProblem
-from harness.addons.runbooks.lint.base import REPAIR, LintContext, LintProblems
+from harness.addons.runbooks.lint.base import REPAIR, LintContext, LintProblems, Omission
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.forecast import Forecast
@@ -17,7 +16,6 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps
 from harness.procedures.planning import lookup
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import tag
 
 NOT_READY_SECONDS = 60.0
 """The seconds until Kubernetes marks a kicked member's pod NotReady: 45 s of probes plus a margin."""
@@ -37,12 +35,12 @@ def check_both_databases_kicked(context: LintContext) -> LintProblems:
     kicked = [database for _, _, database, _ in kicks]
     if kicks and len(set(kicked)) == 1:
         missing = next(database for database in DATABASES if database not in kicked)
-        yield kicks[0][1], tag(f"the node is kicked from {kicked[0]} but not from {missing}", RunbookProblem.OMISSION)
+        yield kicks[0][1], Omission(f"the node is kicked from {kicked[0]} but not from {missing}")
 
 
 def check_kick_present(context: LintContext) -> LintProblems:
     if context.removes_node and not _find_kick_steps(context):
-        yield context.last_line, tag("the old node is never kicked from nb or sb", RunbookProblem.OMISSION)
+        yield context.last_line, Omission("the old node is never kicked from nb or sb")
 
 
 def check_kicked_server(context: LintContext) -> LintProblems:
@@ -125,14 +123,14 @@ def check_label_removed(context: LintContext) -> LintProblems:
             yield line, "ovn-central is scaled down while the old node still has the label"
             return
     if not any(context.find_steps(steps.Unlabel)):
-        yield context.last_line, tag("the label is never removed from the old node", RunbookProblem.OMISSION)
+        yield context.last_line, Omission("the label is never removed from the old node")
 
 
 def check_scale_present(context: LintContext) -> LintProblems:
     if context.book.exported is None and context.book.verb != PlanVerb.REPLACE and not _find_scale_steps(context):
         yield (
             context.last_line,
-            tag(f"ovn-central is not scaled {'down' if context.removes_node else 'up'}", RunbookProblem.OMISSION),
+            Omission(f"ovn-central is not scaled {'down' if context.removes_node else 'up'}"),
         )
 
 
@@ -189,7 +187,7 @@ def check_final_node_ips(context: LintContext) -> LintProblems:
     expected = [a for a in lookup.read_node_ips(context.view) if a != old] + [new] * bool(new)
     changes = list(context.node_ips_changes())
     if not changes:
-        yield context.last_line, tag("NODE_IPS of ovn-central is never updated", RunbookProblem.OMISSION)
+        yield context.last_line, Omission("NODE_IPS of ovn-central is never updated")
         return
     _, line, step = changes[-1]
     for address in sorted(set(step.addresses) - set(expected)):
@@ -302,9 +300,9 @@ def check_clients_updated(context: LintContext) -> LintProblems:
             continue  # The final step verifies its list.
         line, addresses = updates.get(workload.name, (context.last_line, split_list(workload.env["OVN_DB_IPS"])))
         if workload.name not in updates:
-            yield line, tag(f"OVN_DB_IPS of {workload.ref} is never updated", RunbookProblem.OMISSION)
+            yield line, Omission(f"OVN_DB_IPS of {workload.ref} is never updated")
         elif final and set(addresses) != set(final[-1]):
-            yield line, tag(f"OVN_DB_IPS of {workload.ref} does not match the final NODE_IPS", RunbookProblem.OMISSION)
+            yield line, Omission(f"OVN_DB_IPS of {workload.ref} does not match the final NODE_IPS")
 
 
 def check_health_before_add(context: LintContext) -> LintProblems:

@@ -141,7 +141,7 @@ def test_unsupported_command_fails_and_is_recorded(inside: CentralShell) -> None
     assert inside.sh("vim x").code == 127
     assert inside.run("vim").code is None
     assert inside.sh("ovn-nbctl lr-list").code == 2
-    from_shell, direct, nbctl = inside.containers.unknown
+    from_shell, direct, nbctl = map(str, inside.containers.unknown)
     assert (from_shell, direct) == ("vim x: program not available", "vim: program not available")
     assert nbctl.startswith("ovn-nbctl lr-list: ")
     assert mentions(nbctl, "show", "get-connection", "chassis-del")

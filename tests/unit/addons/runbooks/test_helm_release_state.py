@@ -9,7 +9,6 @@ import pytest
 from harness.addons.cmdline.helm.charts import KnownHarm
 from harness.addons.cmdline.helm.errors import UnsupportedHelmInput
 from harness.addons.cmdline.helm.field_conflicts import FieldConflicts
-from harness.util.tagged_text import find_tag
 from tests.support import helm
 from tests.support.views import healthy
 
@@ -67,6 +66,6 @@ def test_replica_count_must_match_list_in_old_chart(release: str, members: int, 
     view = replace(view, versions=replace(view.versions, kube_ovn=release))
     addresses = ",".join(f"10.1.0.{number + 1}" for number in range(members))
     change = helm.read(["--set-literal", f"MASTER_NODES={addresses}", *options.split()]).describe_unsimulated(view)
-    assert (f"set replicaCount to {members}" in change) is (expected != "accepted")
+    assert (f"set replicaCount to {members}" in str(change)) is (expected != "accepted")
     assert bool(change) is (expected != "accepted")
-    assert (find_tag(change, KnownHarm) is not None) is (expected == "harmful")
+    assert isinstance(change, KnownHarm) is (expected == "harmful")

@@ -22,7 +22,7 @@ A, B = "10.0.0.1", "10.0.0.2"
 
 
 def describe(options: str, chart: str = V1, view=VIEW) -> str:
-    return helm.read(shlex.split(options), chart=chart).describe_unsimulated(view)
+    return str(helm.read(shlex.split(options), chart=chart).describe_unsimulated(view))
 
 
 @pytest.mark.parametrize(
@@ -178,5 +178,5 @@ def test_reader_raises_only_helm_error(options: list[tuple[str, str]], content: 
     except HelmError as error:
         message = str(error)
     else:
-        message = upgrade.after(upgrade).describe_unsimulated(VIEW)
+        message = str(upgrade.after(upgrade).describe_unsimulated(VIEW))
     assert not message or " -> " in message or "version change" in message

@@ -46,7 +46,7 @@ def test_chart_change_names_other_version(arguments: str, target: str) -> None:
     chart, *options = shlex.split(arguments)
     view = healthy(3).view()
     view = replace(view, versions=replace(view.versions, kube_ovn="v1.14.5"))
-    description = helm.read(options, chart=chart).describe_unsimulated(view)
+    description = str(helm.read(options, chart=chart).describe_unsimulated(view))
     assert target in description
     assert bool(description) is bool(target)
 

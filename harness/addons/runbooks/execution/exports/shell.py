@@ -113,7 +113,7 @@ class ExportShell(OperatorShell):
         self.work = WORK_BUDGET
         code = run_to_completion(self.shell.include(text, Streams(self.output.extend, self.output.extend, Input())))
         for command in self.containers.unknown:
-            raise Unknown(command)
+            raise Unknown(str(command))
         return code
 
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
