@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from harness.cluster import DATABASES
 from harness.cluster.backups.installed_cluster import InstalledCluster
+from harness.cluster.runs.pod_stops import CheckerAction
 from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
 if TYPE_CHECKING:
@@ -298,8 +299,8 @@ class LabExecutor(Executor, Protocol):
     def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
         """Call ``listen`` for every future message between servers. Return False if the backend cannot do this."""
 
-    def told(self) -> Sequence[tuple[float, str]]:
-        """Return (time, description) for each known action of a container that a cluster view does not show."""
+    def told(self) -> Sequence[CheckerAction]:
+        """Return each known action of a leader checker that a cluster view does not show."""
 
     def pod_stops(self) -> Sequence[PodStop] | None:
         """Return each deletion and restart of an ovn-central pod so far, or None if their reasons are unknown."""

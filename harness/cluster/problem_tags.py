@@ -10,5 +10,3 @@ class ProblemKind(Enum):
 
     CAUSE_IN_LOG = auto()
     """A pod is not Ready, and ``Pod.reason`` includes the cause that was found in the pod's log."""
-    DATABASE_DELETED = auto()
-    """Kube-OVN's leader checker deleted a database file, because NODE_IPS lists more servers than the cluster has."""

@@ -31,7 +31,7 @@ from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
 from harness.cluster.runs.commands import CommandRunner
-from harness.cluster.runs.pod_stops import PodStop
+from harness.cluster.runs.pod_stops import CheckerAction, PodStop
 from harness.cluster.template_changes import mark_pods_behind
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply, Timing, WaitTimeout
@@ -579,7 +579,7 @@ class ClusterExecutor(Backend, ABC):
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:
         return {}
 
-    def told(self) -> Sequence[tuple[float, str]]:
+    def told(self) -> Sequence[CheckerAction]:
         return ()
 
     def pod_stops(self) -> Sequence[PodStop] | None:

@@ -21,10 +21,8 @@ from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
-from harness.cluster.problem_tags import ProblemKind
-from harness.cluster.runs.pod_stops import LeaderCheckerExit
+from harness.cluster.runs.pod_stops import CheckerAction, CheckerActionKind
 from harness.errors import BadInput
-from harness.util.tagged_text import tag
 
 SIGKILL_EXIT_CODE = 137
 """The exit code of a container that was killed by SIGKILL."""
@@ -212,7 +210,7 @@ class BaseRuntime(ABC, Generic[M, C]):
     def __init__(self, profile: KubeOvnProfile, clock: Clock) -> None:
         self.hosts: dict[str, M] = {}
         self.containers: dict[str, C] = {}
-        self.told: list[tuple[float, str]] = []
+        self.told: list[CheckerAction] = []
         self._profile = profile
         self._clock = clock
         self._by_address: dict[str, M] = {}
@@ -348,7 +346,7 @@ class BaseRuntime(ABC, Generic[M, C]):
             file = Database(db).file
             container.machine.wipe((file,))
             description = f"{container.machine.name}: the leader checker deletes {file}"
-            self._log_action(tag(description, ProblemKind.DATABASE_DELETED))
+            self._log_action(CheckerActionKind.DELETE_DATABASE, container.machine.address, description)
 
     def _append_to_log(self, pod: Pod, line: str) -> None:
         container = self._running_container(pod)
@@ -359,7 +357,7 @@ class BaseRuntime(ABC, Generic[M, C]):
         container = self._running_container(pod)
         if container is not None:
             description = f"{container.machine.name}: the leader checker ends its pod: {reason}"
-            self._log_action(tag(description, LeaderCheckerExit(container.machine.address)))
+            self._log_action(CheckerActionKind.EXIT, container.machine.address, description)
             container.crash(0)  # The start script's trap changes every exit code to 0, even after a fatal error.
 
     def _write_headers(self, pod: Pod) -> None:
@@ -372,8 +370,8 @@ class BaseRuntime(ABC, Generic[M, C]):
         if container is not None:
             self._run_query(container.compact, lambda _result: None)
 
-    def _log_action(self, description: str) -> None:
-        self.told.append((self._clock.now(), description))
+    def _log_action(self, kind: CheckerActionKind, host: str, description: str) -> None:
+        self.told.append(CheckerAction(self._clock.now(), kind, host, description))
 
     # -- Container and node faults -------------------------------------------------------------------------------------
 

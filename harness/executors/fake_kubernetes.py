@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from dataclasses import replace
 from functools import partial
 from itertools import product
 from typing import Any, Generic, TypeVar
@@ -25,7 +26,7 @@ from harness.cluster.names import CONTROLLER
 from harness.cluster.ovs_restart.counting import SwitchReader
 from harness.cluster.ovs_restart.sb_remote import OVS_APP
 from harness.cluster.runs.commands import CommandLog
-from harness.cluster.runs.pod_stops import PodStop, StopReason
+from harness.cluster.runs.pod_stops import CheckerAction, PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
@@ -254,9 +255,9 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         with self.guard():
             return sum(self._faults.count_fault_effects(fault.kind, self._machine(node)) for node in fault.nodes)
 
-    def told(self) -> tuple[tuple[float, str], ...]:
+    def told(self) -> tuple[CheckerAction, ...]:
         """Return (time, description) for each action of a container that a cluster view does not show."""
-        return tuple((at - self._origin, description) for at, description in self.machines.told)
+        return tuple(replace(action, at=action.at - self._origin) for action in self.machines.told)
 
     def pod_stops(self) -> tuple[PodStop, ...]:
         """Return each deletion and restart of an ovn-central pod, with Kubernetes' reason for it."""

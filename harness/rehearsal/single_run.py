@@ -629,7 +629,8 @@ class RehearsalRun:
         return hashlib.sha256(json.dumps([self._tape.taken, self._event_log(), writes]).encode()).hexdigest()[:16]
 
     def _event_log(self) -> tuple[tuple[float, str], ...]:
-        return tuple(sorted([*self._timeline.events, *self._lab.told()], key=lambda event: event[0]))
+        events = [*self._timeline.events, *(action.event for action in self._lab.told())]
+        return tuple(sorted(events, key=lambda event: event[0]))
 
 
 def _is_permanent(planned: PlannedFault) -> bool:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from enum import Enum
+from dataclasses import dataclass
+from enum import Enum, auto
 from typing import NamedTuple
 
 
@@ -31,7 +32,25 @@ class PodStop(NamedTuple):
     reason: StopReason
 
 
-class LeaderCheckerExit(NamedTuple):
-    """The tag of the lab's event in which Kube-OVN's leader checker ends the container on ``host``."""
+class CheckerActionKind(Enum):
+    """The actions of Kube-OVN's leader checker that a cluster view does not show."""
 
+    DELETE_DATABASE = auto()
+    """It deletes a database file, because NODE_IPS lists more servers than the cluster has."""
+    EXIT = auto()
+    """It exits, which ends its container."""
+
+
+@dataclass(frozen=True)
+class CheckerAction:
+    """An action of the leader checker on ``host``. ``at`` is in seconds on the executor's clock."""
+
+    at: float
+    kind: CheckerActionKind
     host: str
+    description: str
+
+    @property
+    def event(self) -> tuple[float, str]:
+        """The entry for an event log."""
+        return self.at, self.description

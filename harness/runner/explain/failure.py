@@ -10,8 +10,8 @@ from math import inf
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.pod_stops import CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
 from harness.errors import Refused, WaitTimeout
 from harness.invariants import Violation
@@ -35,7 +35,6 @@ from harness.runner.explain.stalls import select_stall
 from harness.runner.explain.trace import Change, RunTrace, Stop
 from harness.runner.session import Observer
 from harness.util.durations import format_clock, format_positive_seconds
-from harness.util.tagged_text import has_tag
 
 MAX_EVENTS = 7
 """The maximum number of events in an explanation. The latest ones are kept."""
@@ -63,7 +62,7 @@ class FailureExplainer:
         self._departing = observer.monitor.context.leaves
         self._joining = observer.monitor.context.comes
         self._names_step_classes = names_step_classes
-        self._lab_events = [event for event in observer.lab.told() if event[0] >= self._trace.started]
+        self._checker_actions = [action for action in observer.lab.told() if action.at >= self._trace.started]
         self._known_issues = find_known_issues(observer)
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[Reason]) -> Explanation:
@@ -229,8 +228,9 @@ class FailureExplainer:
 
     def _add_lab_events(self, cause: Cause, until: float) -> Cause:
         """Add the actions of Kube-OVN's containers that preceded a problem at the time ``until``."""
-        events = [event for event in self._lab_events if event[0] <= until + REPORTING_DELAY]
-        deletion = next((event for event in events if has_tag(event[1], ProblemKind.DATABASE_DELETED)), None)
+        actions = [action for action in self._checker_actions if action.at <= until + REPORTING_DELAY]
+        events = [action.event for action in actions]
+        deletion = next((action.event for action in actions if action.kind is CheckerActionKind.DELETE_DATABASE), None)
         if deletion is None:
             return replace(cause, events=(*cause.events, *events))
         # Later events only follow from the deleted database, so they must not displace it.

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.health import majority
-from harness.cluster.problem_tags import ProblemKind
-from harness.cluster.runs.pod_stops import LeaderCheckerExit
+from harness.cluster.runs.pod_stops import CheckerAction, CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.transfer_risk import is_release_known_to_be_affected
 from harness.executor import Capability
@@ -23,10 +22,9 @@ from harness.invariants.procedure import WorstMargin
 from harness.invariants.raft import ElectionSafety, LeaderCompleteness, OneClusterId, QuorumOverlap
 from harness.invariants.raft_anomalies import RaftAnomaly
 from harness.procedures.diagnosis.conditions.installation import OVS_BUGS, is_affected
-from harness.runner.explain.causes import REPORTING_DELAY, Event
+from harness.runner.explain.causes import REPORTING_DELAY
 from harness.runner.explain.trace import RunTrace
 from harness.runner.session import Observer
-from harness.util.tagged_text import find_tag, has_tag
 
 EXPLAIN_COMMAND = "ovnswap explain known-issues"
 """The reference in messages. An installed command does not include the page in :attr:`KnownIssue.link`."""
@@ -118,7 +116,7 @@ def find_known_issues(observer: Observer) -> KnownIssues:
     if view is None or trace is None or Capability.FAULTS not in observer.lab.capabilities:
         return KnownIssues()
     samples = monitor.get_property(WorstMargin).samples
-    events = [event for event in observer.lab.told() if event[0] >= trace.started]
+    actions = [action for action in observer.lab.told() if action.at >= trace.started]
     had_lone_leader = trace.had_lone_leader or any(
         anomaly is RaftAnomaly.LONE_LEADER for _, anomaly in monitor.anomalies.found
     )
@@ -130,11 +128,11 @@ def find_known_issues(observer: Observer) -> KnownIssues:
         had_lone_leader=had_lone_leader,
         has_second_cluster=any(violation.invariant == OneClusterId.id for violation in monitor.violations),
     )
-    damage = damage or _match_deleted_database(events) or _match_ovs_bug(monitor, view)
+    damage = damage or _match_deleted_database(actions) or _match_ovs_bug(monitor, view)
     # If a database really was split, the leader checker was right to stop a leader.
     if monitor.context.broken_raft or monitor.context.divided or not is_release_known_to_be_affected(view):
         return KnownIssues(damage)
-    return KnownIssues(damage, tuple(_find_checker_losses(events, samples)))
+    return KnownIssues(damage, tuple(_find_checker_losses(actions, samples)))
 
 
 # -- Lost disks --
@@ -241,18 +239,18 @@ def _has_left_too_early(server: ServerHistory, running: Sequence[ServerHistory])
 # -- Kube-OVN's leader checker --
 
 
-def _match_deleted_database(events: Sequence[Event]) -> KnownIssue | None:
-    has_deleted = any(has_tag(message, ProblemKind.DATABASE_DELETED) for _, message in events)
+def _match_deleted_database(actions: Sequence[CheckerAction]) -> KnownIssue | None:
+    has_deleted = any(action.kind is CheckerActionKind.DELETE_DATABASE for action in actions)
     return CHECKER_DELETED_DATABASE if has_deleted else None
 
 
-def _find_checker_losses(events: Sequence[Event], samples: Sequence[QuorumSample]) -> Iterator[QuorumSample]:
+def _find_checker_losses(actions: Sequence[CheckerAction], samples: Sequence[QuorumSample]) -> Iterator[QuorumSample]:
     """Yield the samples that lack quorum only because a member has not restarted since its leader checker exited."""
-    for at, message in events:
-        if (stop := find_tag(message, LeaderCheckerExit)) is None:
+    for stop in actions:
+        if stop.kind is not CheckerActionKind.EXIT:
             continue
         for sample in samples:
-            if sample.at > at + REPORTING_DELAY and stop.host in sample.running:
+            if sample.at > stop.at + REPORTING_DELAY and stop.host in sample.running:
                 break
-            if sample.at >= at - REPORTING_DELAY and sample.margin < 0 <= sample.with_running([stop.host]).margin:
+            if sample.at >= stop.at - REPORTING_DELAY and sample.margin < 0 <= sample.with_running([stop.host]).margin:
                 yield sample

@@ -97,7 +97,7 @@ def test_fix_for_deleted_database_is_given_only_if_run_shows_deletion(tmp_path: 
     spec = replace(SPEC, versions=replace(SPEC.versions, kube_ovn="v1.15.9"))
     result = run_script(path, spec, way=INTERPRETED)
     assert explain_script_failure(result).fix == remedies.UPDATE_LIST_BEFORE_KICK.text
-    others = tuple(action for action in result.container_actions if "deletes" not in action[1])
+    others = tuple(action for action in result.container_actions if "deletes" not in action.description)
     assert 0 < len(others) < len(result.container_actions)
     assert (
         explain_script_failure(replace(result, container_actions=others)).fix != remedies.UPDATE_LIST_BEFORE_KICK.text

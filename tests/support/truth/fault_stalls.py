@@ -16,7 +16,7 @@ from ci.pinned import V1_13_OVS_3_1, V1_16_2, parse_versions
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions, health
 from harness.cluster.nb_leader import node_ips_of
 from harness.cluster.recording import MarkKind
-from harness.cluster.runs.pod_stops import LeaderCheckerExit
+from harness.cluster.runs.pod_stops import CheckerActionKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps.leadership import find_leader_hosts
@@ -32,7 +32,6 @@ from harness.rehearsal.search.single_faults import (
     single_faults,
 )
 from harness.runner.recorder import RunRecorder
-from harness.util.tagged_text import find_tag
 
 MARGIN = 30.0
 """The seconds by which a change may extend the stall that the same fault causes in an idle cluster."""
@@ -135,7 +134,7 @@ def describe_circumstances(case: Case) -> str:
     with closing(open_lab(case, "sim", tape)) as lab:
         run = single_run.RehearsalRun(case, lab, tape, log)
         run.execute()
-        events = run.summary(0.0, tell=True).story
+        exits = [action for action in lab.told() if action.kind is CheckerActionKind.EXIT]
     assert run.history is not None
     stalls = (stall for database in DATABASES for stall in run.history.stalls(database, MARGIN))
     start, end = max(stalls, key=lambda stall: stall[1] - stall[0])
@@ -143,8 +142,7 @@ def describe_circumstances(case: Case) -> str:
     before = [view for view in log.views if view.at <= fault_at][-1]
     during = [view for view in log.views if start <= view.at <= end]
 
-    exits = [find_tag(text, LeaderCheckerExit) for at, text in events if fault_at <= at <= end]
-    exited = {before.name_at(item.host) for item in exits if item is not None}
+    exited = {before.name_at(item.host) for item in exits if fault_at <= item.at <= end}
     leaders = {pair[0] for pair in map(before.leader, DATABASES) if pair is not None}
     facts = [f"began {max(0.0, start - fault_at):.0f} s after the fault"]
     if exited - {node}:

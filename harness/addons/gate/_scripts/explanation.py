@@ -5,10 +5,9 @@ from __future__ import annotations
 from harness.addons.runbooks.execution.evidence import describe_change
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
 from harness.cluster import Database
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
-from harness.cluster.runs.pod_stops import StopReason
+from harness.cluster.runs.pod_stops import CheckerActionKind, StopReason
 from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import Kick
@@ -16,7 +15,6 @@ from harness.runner.explain import remedies
 from harness.runner.explain.causes import Event
 from harness.runner.explain.failure import describe_quorum_loss, select_events
 from harness.runner.explain.stalls import find_longest_stall
-from harness.util.tagged_text import has_tag
 
 
 def explain_script_failure(run: ScriptRun) -> Explanation | None:
@@ -29,7 +27,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
     problem, events, remedy = str(blame.failure), blame.events, blame.remedy
     if blame.loss is not None:
         problem = _describe_loss(run.judged.recording, blame.loss)
-        events += tuple(action for action in run.container_actions if action[0] <= blame.loss.at)
+        events += tuple(action.event for action in run.container_actions if action.at <= blame.loss.at)
     if _has_deleted_database_after_kick(run):
         remedy = remedies.UPDATE_LIST_BEFORE_KICK  # Any later violation only follows from the deleted database.
     if run.outage is not None:
@@ -45,7 +43,7 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
 
 def _has_deleted_database_after_kick(run: ScriptRun) -> bool:
     """Return whether the leader checker deleted a database after a kick. Without a kick, the cause is another one."""
-    deletions = [at for at, action in run.container_actions if has_tag(action, ProblemKind.DATABASE_DELETED)]
+    deletions = [action.at for action in run.container_actions if action.kind is CheckerActionKind.DELETE_DATABASE]
     kicks = [run.changes[number - 1].at for number, step in run.made if isinstance(step, Kick)]
     return bool(deletions and kicks) and min(kicks) <= min(deletions)
 

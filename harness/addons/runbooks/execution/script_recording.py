@@ -26,7 +26,7 @@ def build_recording(script_run: ScriptRun, summary: RunSummary, cause: RecordedR
     marks = [
         *recording.marks,
         *(TimelineEvent(step.started, MarkKind.RUN, step.title) for step in steps),
-        *(TimelineEvent(at, MarkKind.RAFT, message) for at, message in script_run.container_actions),
+        *(TimelineEvent(action.at, MarkKind.RAFT, action.description) for action in script_run.container_actions),
         *_quorum_marks(script_run, counts_as_failure=summary.has_failed),
         *([TimelineEvent(outage.start, MarkKind.BAD, outage.violation.text)] if (outage := script_run.outage) else []),
     ]

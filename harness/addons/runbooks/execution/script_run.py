@@ -53,7 +53,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.event_tags import Outage
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Margin, MarkKind, Recording
-from harness.cluster.runs.pod_stops import PodStop
+from harness.cluster.runs.pod_stops import CheckerAction, PodStop
 from harness.cluster.runs.symptom import ENDLESS_SCRIPT, FAILED_SCRIPT, NO_LEADER, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, WaitTimeout
@@ -162,7 +162,7 @@ class ScriptRun:
     """The steps derived from the script's changes, as (change number, step) pairs. Empty if a fault was injected."""
     way: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
-    container_actions: tuple[tuple[float, str], ...] = ()
+    container_actions: tuple[CheckerAction, ...] = ()
     """Actions that containers took on their own, such as a leader checker deleting a database."""
     lines_run: frozenset[tuple[str, int]] = frozenset()
     """The (file, line) pairs in the call stacks of ``calls``. The file is "" for the script itself."""
@@ -334,7 +334,8 @@ class ScriptRun:
         """The event log of the script's changes and the cluster's events, as (time, message) pairs."""
         # One command may delete several pods, so deduplicate by message.
         change_times = {describe_change(change): change.at for change in reversed(self.changes)}
-        events = [*((at, text) for text, at in change_times.items()), *self.container_actions]
+        events = [(at, text) for text, at in change_times.items()]
+        events += [action.event for action in self.container_actions]
         events += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT]
         for database, margins in self.judged.recording.margins.items():
             for before, margin in pairwise(margins):
