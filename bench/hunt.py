@@ -251,7 +251,7 @@ def main() -> int:
     print(f"violation: {result.summary.reasons[0]}")
     print(f"minimized in {minimized.runs} runs to: {' '.join(map(str, minimized.case.hits))}")
     print(f"schedule: {minimized.case.source}")
-    print("\n".join(f"{at:8.1f} s  {line}" for at, line, *_ in minimized.summary.story), flush=True)
+    print("\n".join(f"{event.at:8.1f} s  {event.text}" for event in minimized.summary.story), flush=True)
     if arguments.backend == "ovsdb":
         for attempt in range(1, 9):
             errors = run_on_real_servers(scale_for_real_servers(minimized.case))

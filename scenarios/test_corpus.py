@@ -35,7 +35,7 @@ PROOFS = [
 
 def assert_expected_verdict(rehearsal: corpus.ProcedureReplay, backend: str) -> None:
     summary = single_run.run(rehearsal.case, backend, tell=True)
-    details = [summary.verdict.value, *summary.reasons, *(event for _, event in summary.story[-30:])]
+    details = [summary.verdict.value, *summary.reasons, *(event.text for event in summary.story[-30:])]
     assert summary.verdict.value in rehearsal.expected_outcomes, details
     assert not rehearsal.reason_pattern or any(
         re.search(rehearsal.reason_pattern, reason) for reason in summary.reasons

@@ -12,7 +12,6 @@ from _ovnswap_pytest import step_times
 from harness._scenario.waits import has_recovered
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
-from harness.cluster.event_tags import StepEvent
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.recording import MarkKind, Recording
@@ -32,7 +31,6 @@ from harness.runner.explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, create_context
 from harness.util.durations import format_clock
-from harness.util.tagged_text import tag
 
 T = TypeVar("T")
 
@@ -78,7 +76,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self._explanation: Explanation | None = None
         self.history: History | None = None
         if recorder is not None:
-            self.monitor.context.hear = lambda at, message: recorder.record_event(at, MarkKind.BAD, message)
+            self.monitor.context.hear = lambda event: recorder.record_event(event.at, MarkKind.BAD, event.text)
             current_log().build_timeline = self._build_timeline
         self.worst = 99
         self.has_accepted_outage = self.monitor.context.waived
@@ -169,8 +167,8 @@ class ScenarioExecutor(MonitoredExecutor):
         if self._recorder is not None:
             self._recorder.record_progress(progress)
             if progress.kind == "started":
-                text = tag(f"step {progress.number}: {progress.step.title}", StepEvent(progress.number))
-                self._recorder.record_event(progress.at, MarkKind.RUN, text)
+                text = f"step {progress.number}: {progress.step.title}"
+                self._recorder.record_event(progress.at, MarkKind.RUN, text, is_step_start=True)
 
     def ended(self, how: str, reason: str = "") -> None:
         super().ended(how, reason)
@@ -200,8 +198,8 @@ class ScenarioExecutor(MonitoredExecutor):
 
     def _build_timeline(self) -> Recording:
         assert self._recorder is not None
-        for at, description in self._explainer.list_faults() if self._explainer is not None else ():
-            self._recorder.record_event(at, MarkKind.FAULT, description)
+        for fault in self._explainer.list_faults() if self._explainer is not None else ():
+            self._recorder.record_event(fault.at, MarkKind.FAULT, fault.text)
         verdict = "failed" if self._explanation is not None else "done"
         return replace(self._recorder.recording(self.name, verdict, (), self.history), explanation=self._explanation)
 

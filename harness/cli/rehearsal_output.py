@@ -163,8 +163,8 @@ class LiveEvents(RunRecorder):
         self._show = show
         self.stays = stays
 
-    def record_event(self, at: float, kind: MarkKind, description: str) -> None:
-        super().record_event(at, kind, description)
+    def record_event(self, at: float, kind: MarkKind, description: str, *, is_step_start: bool = False) -> None:
+        super().record_event(at, kind, description, is_step_start=is_step_start)
         self._show(f"{at:7.1f} s  {clean(description)}")
 
 

@@ -1,36 +1,70 @@
-"""Tags that classify the entries in a run's event log (see :mod:`harness.util.tagged_text`)."""
+"""The entries in a run's event log and in the explanation of a failure."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from harness.util.tagged_text import find_tag
+from harness.cluster import Database
 
 
-class Outage(Enum):
-    """Events after which a database does not accept writes."""
+@dataclass(frozen=True, slots=True)
+class StepReference:
+    """A step of a plan. ``file`` and ``line`` locate the code that created it, and are "" and 0 if that is unknown."""
 
+    number: int
+    title: str
+    file: str = ""
+    line: int = 0
+
+    def __str__(self) -> str:
+        location = f" ({self.file}:{self.line})" if self.file else ""
+        return f"step {self.number}, {self.title}{location}"
+
+
+class EventKind(Enum):
+    """The kinds of events that reports and checks distinguish."""
+
+    OTHER = auto()
+    STEP_STARTED = auto()
+    STEP_FAILED = auto()
+    ATTEMPT_ENDED = auto()
+    NEW_LEADER = auto()
     NO_LEADER = auto()
     NO_QUORUM = auto()
     STALL = auto()
+    WRITES_STOPPED = auto()
+    WRITES_RESUMED = auto()
+    WRITES_STILL_STOPPED = auto()
+    POD_STOPPED = auto()
+    FAULT_REPAIRED = auto()
+    LEADER_UNLISTED = auto()
 
 
-class AttemptEvent(Enum):
-    """Events that separate the executions of a plan."""
+OUTAGE_EVENTS = (EventKind.NO_LEADER, EventKind.NO_QUORUM, EventKind.STALL)
+"""The events after which a database does not accept writes."""
+IMPACT_EVENTS = (
+    EventKind.WRITES_STOPPED,
+    EventKind.WRITES_RESUMED,
+    EventKind.WRITES_STILL_STOPPED,
+    EventKind.POD_STOPPED,
+    EventKind.FAULT_REPAIRED,
+    EventKind.LEADER_UNLISTED,
+)
+"""The events that a replay adds to the log after the run has ended."""
 
-    ENDED = auto()
 
+@dataclass(frozen=True, slots=True)
+class Event:
+    """Something that happened at the time ``at``. Only the time and the ``text`` are printed, stored or hashed.
 
-@dataclass(frozen=True)
-class StepEvent:
-    """The step with this number (counted from 1) started, or it failed."""
+    Attributes:
+        step: The step that started, failed or made the change, if any.
+        database: The database that has a new leader.
+    """
 
-    number: int
-    failed: bool = False
-
-
-def is_step_start(event: str) -> bool:
-    """Return whether the log entry reports that a step started."""
-    step = find_tag(event, StepEvent)
-    return step is not None and not step.failed
+    at: float
+    text: str
+    kind: EventKind = EventKind.OTHER
+    step: StepReference | None = None
+    database: Database | None = None

@@ -102,6 +102,7 @@ class TimelineEvent:
     at: float
     kind: MarkKind
     words: str
+    is_step_start: bool = False
 
 
 @dataclass(frozen=True, slots=True)

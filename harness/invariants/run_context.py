@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, health
 from harness.cluster.database_copy import find_stopped_cluster
+from harness.cluster.event_tags import Event
 from harness.invariants.fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
 from harness.invariants.fault_history import FaultHistory
 from harness.invariants.ghost_state import RaftHistory
@@ -120,8 +121,8 @@ class RunContext:
     """The servers that have stopped, and the changes that asked them to."""
     broken_raft: set[Database] = field(default_factory=set)
     """The databases in which a Raft safety property (an ID that starts with S) has been violated."""
-    hear: Callable[[float, str], None] = lambda _at, _words: None
-    """A callback that receives the time and the message of each entry for the event log."""
+    hear: Callable[[Event], None] = lambda _event: None
+    """A callback that receives each entry for the event log."""
     chronicle: RaftHistory = field(default_factory=RaftHistory)
     """The state of the Raft clusters, reconstructed from the records that their servers have written."""
     has_quorum_events: bool = False
@@ -165,10 +166,6 @@ class RunContext:
         """
         clusters = self.divided - {view.cluster_id(database) or ""}
         return self.set_aside(database, clusters) if clusters and self.set_aside is not None else {}
-
-    def log_event(self, at: float, words: str) -> None:
-        """Add a problem to the event log."""
-        self.hear(at, words)
 
     def exempt_quorum_loss(self, at: float) -> None:
         """Attribute rollouts and exits to another actor for :data:`FAULT_GRACE_SECONDS` seconds after ``at``."""

@@ -9,18 +9,16 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
-from enum import Enum, auto
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import History
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun, RunSummary
-from harness.rehearsal.timeline import NewLeaderEvent
 from harness.runner.recorder import RunRecorder
 from harness.runner.unlisted_leader import UnlistedLeaderLog, UnlistedPeriod
-from harness.util.tagged_text import find_tag, tag
 
 MIN_LOGGED_STALL_SECONDS = 3.0
 """The length above which a stall is logged. The client writes once per second, so a shorter gap is normal."""
@@ -35,17 +33,6 @@ _POD_STOP_MESSAGES = {
     StopReason.LIVENESS: "Kubernetes restarts ovn-central on {node} (liveness probe failed)",
     StopReason.EXITED: "Kubernetes restarts ovn-central on {node} (container exited)",
 }
-
-
-class ImpactEvent(Enum):
-    """The tags of the events that this module adds."""
-
-    WRITES_STOPPED = auto()
-    WRITES_RESUMED = auto()
-    WRITES_STILL_STOPPED = auto()
-    POD_STOPPED = auto()
-    FAULT_REPAIRED = auto()
-    LEADER_UNLISTED = auto()
 
 
 def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None = None) -> RunSummary:
@@ -74,29 +61,29 @@ def add_impact_events(
 
     ``unlisted_periods`` adds the cause of the stalls in which the clients did not list a leader.
     """
-    events = [(at, _mark_late_poll(at, message, history)) for at, message in summary.story]
+    events = [_mark_late_poll(event, history) for event in summary.story]
     events += [*_list_pod_events(pod_stops, since=history.started), *_list_stall_events(history)]
-    events += [(period.start, tag(period.problem, ImpactEvent.LEADER_UNLISTED)) for period in unlisted_periods]
+    events += [Event(period.start, period.problem, EventKind.LEADER_UNLISTED) for period in unlisted_periods]
     if summary.repaired_at is not None:
         message = "the lab undoes the fault, which would need a repair in a real cluster"
-        events.append((summary.repaired_at, tag(message, ImpactEvent.FAULT_REPAIRED)))
-    return replace(summary, story=tuple(sorted(events, key=lambda event: event[0])))
+        events.append(Event(summary.repaired_at, message, EventKind.FAULT_REPAIRED))
+    return replace(summary, story=tuple(sorted(events, key=lambda event: event.at)))
 
 
-def _mark_late_poll(at: float, message: str, history: History) -> str:
-    """Explain why a new leader appears after the writes have resumed. Return any other ``message`` unchanged."""
-    if (event := find_tag(message, NewLeaderEvent)) is None:
-        return message
+def _mark_late_poll(event: Event, history: History) -> Event:
+    """Explain why a new leader appears after the writes have resumed. Return any other ``event`` unchanged."""
+    if event.kind is not EventKind.NEW_LEADER or event.database is None:
+        return event
     stalls = history.stalls(event.database, MIN_LOGGED_STALL_SECONDS)
-    if any(end < at <= end + MAX_POLL_DELAY for _, end in stalls):
-        return tag(f"{message} (elected since the previous poll)", event)
-    return message
+    if any(end < event.at <= end + MAX_POLL_DELAY for _, end in stalls):
+        return replace(event, text=f"{event.text} (elected since the previous poll)")
+    return event
 
 
-def _list_pod_events(pod_stops: Sequence[PodStop], since: float) -> Iterator[tuple[float, str]]:
+def _list_pod_events(pod_stops: Sequence[PodStop], since: float) -> Iterator[Event]:
     for stop in pod_stops:
         if stop.at >= since:  # Earlier stops belong to the setup of the lab.
-            yield stop.at, tag(_POD_STOP_MESSAGES[stop.reason].format(node=stop.node), ImpactEvent.POD_STOPPED)
+            yield Event(stop.at, _POD_STOP_MESSAGES[stop.reason].format(node=stop.node), EventKind.POD_STOPPED)
 
 
 def _drop_overlaps(stalls: Sequence[tuple[float, float]]) -> list[tuple[float, float]]:
@@ -111,13 +98,13 @@ def _drop_overlaps(stalls: Sequence[tuple[float, float]]) -> list[tuple[float, f
     return sorted(kept)
 
 
-def _list_stall_events(history: History) -> Iterator[tuple[float, str]]:
+def _list_stall_events(history: History) -> Iterator[Event]:
     for database in DATABASES:
         last_write = history.last_acknowledgement(database)
         for start, end in _drop_overlaps(history.stalls(database, MIN_LOGGED_STALL_SECONDS)):
-            yield start, tag(f"{database}: last write before a stall", ImpactEvent.WRITES_STOPPED)
+            yield Event(start, f"{database}: last write before a stall", EventKind.WRITES_STOPPED)
             if end <= last_write:
-                yield end, tag(f"{database}: writes resume after {end - start:,.0f} s", ImpactEvent.WRITES_RESUMED)
+                yield Event(end, f"{database}: writes resume after {end - start:,.0f} s", EventKind.WRITES_RESUMED)
             else:
                 message = f"{database}: writes have not resumed after {end - start:,.0f} s, when the run ends"
-                yield end, tag(message, ImpactEvent.WRITES_STILL_STOPPED)
+                yield Event(end, message, EventKind.WRITES_STILL_STOPPED)

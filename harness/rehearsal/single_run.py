@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
-from harness.cluster.event_tags import AttemptEvent
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.forecast import Standing
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
@@ -62,7 +62,6 @@ from harness.runner.recorder import RunRecorder
 from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
-from harness.util.tagged_text import tag
 
 __all__ = [
     "CONVERGENCE_TIMEOUT",
@@ -118,7 +117,7 @@ class RunSummary:
         at_zero: The time during which the weaker database could not tolerate a failure.
         without: The time during which a database had no quorum.
         lowest: The lowest number of server failures that either database could tolerate.
-        story: The event log, as (time, message) pairs. By default, it is kept only if the run failed.
+        story: The event log. By default, it is kept only if the run failed.
         digest: A fingerprint of the run. The same case gives the same digest in every process.
         states, elections: Empty, except in runs of ``bench/hunt.py``.
         broken: A message for each step that acted although its precondition failed, or was reported done too early.
@@ -135,7 +134,7 @@ class RunSummary:
     at_zero: float
     without: float
     lowest: int
-    story: tuple[tuple[float, str], ...]
+    story: tuple[Event, ...]
     digest: str
     cpu: float
     states: tuple[str, ...] = ()
@@ -417,7 +416,7 @@ class RehearsalRun:
         if self._recorder is not None:
             self._recorder.end_attempt(outcome)
         message = f"attempt ended: {outcome}" + (f": {reason}" if reason else "")
-        self._timeline.log_event(self._lab.now(), tag(message, AttemptEvent.ENDED))
+        self._timeline.add_event(Event(self._lab.now(), message, EventKind.ATTEMPT_ENDED))
         self._oracle.record_outcome(outcome, reason, action_count)
 
     def _retry(self) -> None:
@@ -626,11 +625,12 @@ class RehearsalRun:
     def _compute_digest(self, history: History) -> str:
         """Return a fingerprint of the run's random choices, events and writes."""
         writes = [(write.database.value, write.row, write.invoked, write.acknowledged) for write in history.writes]
-        return hashlib.sha256(json.dumps([self._tape.taken, self._event_log(), writes]).encode()).hexdigest()[:16]
+        events = [(event.at, event.text) for event in self._event_log()]
+        return hashlib.sha256(json.dumps([self._tape.taken, events, writes]).encode()).hexdigest()[:16]
 
-    def _event_log(self) -> tuple[tuple[float, str], ...]:
+    def _event_log(self) -> tuple[Event, ...]:
         events = [*self._timeline.events, *(action.event for action in self._lab.told())]
-        return tuple(sorted(events, key=lambda event: event[0]))
+        return tuple(sorted(events, key=lambda event: event.at))
 
 
 def _is_permanent(planned: PlannedFault) -> bool:

@@ -3,24 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.event_tags import Outage, StepEvent
+from harness.cluster.event_tags import Event, EventKind, StepReference
 from harness.cluster.recording import MarkKind
 from harness.cluster.runs.actual_state import with_lab_reports
 from harness.invariants.procedure import WorstMargin
 from harness.runner import Progress
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import Observer
-from harness.util.tagged_text import tag
-
-
-@dataclass(frozen=True, slots=True)
-class NewLeaderEvent:
-    """The tag of the event in which a poll finds a new leader of ``database``."""
-
-    database: Database
 
 
 class Timeline:
@@ -32,10 +23,10 @@ class Timeline:
         self._margin = observer.monitor.get_property(WorstMargin)
         self._view: ClusterView | None = None
         self._leaders: dict[Database, str | None] = {}
-        self.events: list[tuple[float, str]] = []
+        self.events: list[Event] = []
         self.on_view: Callable[[ClusterView], None] | None = None
         """A further observer of each view."""
-        observer.monitor.context.hear = lambda at, message: self.log_event(at, message, MarkKind.BAD)
+        observer.monitor.context.hear = lambda event: self.add_event(event, MarkKind.BAD)
         if recorder is not None:
             observer.send_quorum_to(recorder)
 
@@ -60,23 +51,27 @@ class Timeline:
         return min(self._margin.lowest.values(), default=99)
 
     def log_event(self, at: float, words: str, kind: MarkKind = MarkKind.RUN) -> None:
-        self.events.append((at, words))
+        self.add_event(Event(at, words), kind)
+
+    def add_event(self, event: Event, kind: MarkKind = MarkKind.RUN) -> None:
+        self.events.append(event)
         if kind is MarkKind.HANDS and self._observer.trace is not None:
-            self._observer.trace.interference.append((at, words))
+            self._observer.trace.interference.append(event)
         if self._recorder is not None:
-            self._recorder.record_event(at, kind, words)
+            is_step_start = event.kind is EventKind.STEP_STARTED
+            self._recorder.record_event(event.at, kind, event.text, is_step_start=is_step_start)
 
     def log_progress(self, progress: Progress) -> None:
         """Log the start or failure of a step, and forward the event to the recorder."""
         if self._recorder is not None:
             self._recorder.record_progress(progress)
         if progress.kind == "started":
-            self.log_event(
-                progress.at, tag(f"step {progress.number}: {progress.step.title}", StepEvent(progress.number))
-            )
+            kind, text = EventKind.STEP_STARTED, f"step {progress.number}: {progress.step.title}"
         elif progress.kind == "failed":
-            text = f"step {progress.number} failed: {progress.text}"
-            self.log_event(progress.at, tag(text, StepEvent(progress.number, failed=True)))
+            kind, text = EventKind.STEP_FAILED, f"step {progress.number} failed: {progress.text}"
+        else:
+            return
+        self.add_event(Event(progress.at, text, kind, step=StepReference(progress.number, progress.step.title)))
 
     def observe(self, view: ClusterView) -> None:
         """Record a polled view, and log leader changes."""
@@ -94,8 +89,8 @@ class Timeline:
             leader = pair[0] if pair is not None else None
             if database in self._leaders and leader != self._leaders[database]:
                 if leader:
-                    text = tag(f"{database}: new leader {leader}", NewLeaderEvent(database))
+                    event = Event(view.at, f"{database}: new leader {leader}", EventKind.NEW_LEADER, database=database)
                 else:
-                    text = tag(f"{database}: no leader", Outage.NO_LEADER)
-                self.log_event(view.at, text, MarkKind.RAFT)
+                    event = Event(view.at, f"{database}: no leader", EventKind.NO_LEADER)
+                self.add_event(event, MarkKind.RAFT)
             self._leaders[database] = leader

@@ -12,7 +12,7 @@ from functools import partial
 from itertools import groupby
 from typing import Any
 
-from harness.cluster.event_tags import AttemptEvent, is_step_start
+from harness.cluster.event_tags import IMPACT_EVENTS, Event, EventKind
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.damage import Damage, rate_damage
@@ -26,7 +26,6 @@ from harness.rehearsal.receipt import (
     determinism_data,
     worst_metrics_data,
 )
-from harness.rehearsal.replay import ImpactEvent
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.report.rehearsal_parts.brief import (
@@ -53,7 +52,6 @@ from harness.report.wording import INCONCLUSIVE_OUTCOME, format_count
 from harness.util import compiled
 from harness.util.durations import format_rough_duration
 from harness.util.quoting import clean
-from harness.util.tagged_text import has_tag, keep_tags
 
 DEFAULT_LAB = ClusterSpec(members=3, spares=1)
 """The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit sizes that match it."""
@@ -521,44 +519,48 @@ def explanation_lines(summary: RunSummary) -> list[str]:
     return summary.explanation.lines() if summary.explanation is not None else []
 
 
-def _collapse_repeated_attempts(events: Sequence[tuple[float, str]]) -> list[tuple[float, str]]:
+def _collapse_repeated_attempts(events: Sequence[Event]) -> list[Event]:
     """Replace the attempts that have the same events as the preceding attempt with one entry that counts them.
 
     Stalls and pod restarts do not belong to an attempt, so they are always kept.
     """
-    attempts: list[list[tuple[float, str]]] = [[]]
-    impact: list[tuple[float, str]] = []
+    attempts: list[list[Event]] = [[]]
+    impact: list[Event] = []
     for event in events:
-        if has_tag(event[1], *ImpactEvent):
+        if event.kind in IMPACT_EVENTS:
             impact.append(event)
             continue
         attempts[-1].append(event)
-        if has_tag(event[1], AttemptEvent.ENDED):
+        if event.kind is EventKind.ATTEMPT_ENDED:
             attempts.append([])
-    collapsed: list[tuple[float, str]] = []
-    for _, group in groupby(attempts, lambda attempt: [event[1] for event in attempt]):
+    collapsed: list[Event] = []
+    for _, group in groupby(attempts, lambda attempt: [event.text for event in attempt]):
         first, *repeats = group
         collapsed += first
         if repeats:
-            collapsed.append((repeats[-1][-1][0], f"{format_count(len(repeats), 'more attempt')} had the same events"))
-    return list(heapq.merge(collapsed, impact, key=lambda event: event[0]))
+            text = f"{format_count(len(repeats), 'more attempt')} had the same events"
+            collapsed.append(Event(repeats[-1][-1].at, text))
+    return list(heapq.merge(collapsed, impact, key=lambda event: event.at))
+
+
+def condense_events(events: Sequence[Event]) -> Iterator[Event]:
+    """Yield ``events`` without repeated attempts. Consecutive steps that took no time are merged into one event."""
+    collapsed = _collapse_repeated_attempts(events)
+    for (at, are_steps), group in groupby(collapsed, lambda event: (event.at, event.kind is EventKind.STEP_STARTED)):
+        simultaneous = list(group)
+        if are_steps and len(simultaneous) > 1:
+            yield Event(at, f"{simultaneous[0].text} ... {simultaneous[-1].text}")
+        else:
+            yield from (event for event in simultaneous if event.text)
+
+
+def format_event(event: Event) -> str:
+    return f"{event.at:7.1f} s  {clean(event.text)}"
 
 
 def event_log_lines(summary: RunSummary) -> Iterator[str]:
-    """Yield the run's timestamped event log. Consecutive steps that took no time are merged into one line."""
-    merged_steps: list[str] = []
-    previous_time = -1.0
-    for at, message in (*_collapse_repeated_attempts(summary.story), (-2.0, "")):
-        is_step = is_step_start(message)
-        if merged_steps and (at != previous_time or not is_step):
-            text = f"{merged_steps[0]} ... {merged_steps[-1]}" if len(merged_steps) > 1 else merged_steps[0]
-            yield f"{previous_time:7.1f} s  {clean(text)}"
-            merged_steps.clear()
-        if is_step:
-            merged_steps.append(message)
-        elif message:
-            yield keep_tags(f"{at:7.1f} s  {clean(message)}", message)
-        previous_time = at
+    """Yield the run's timestamped event log, and then its outcome."""
+    yield from map(format_event, condense_events(summary.story))
     outcome = VERDICT_NAMES[summary.verdict] + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
     if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
         outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
@@ -641,7 +643,7 @@ def summary_data(summary: RunSummary, options: ReplayArguments) -> dict[str, Any
         "stallsUntilRepair": summary.stalls_until_repair,
         "switchRestarts": serialize_restarts(summary.switch_restarts),
         "explanation": summary.explanation.as_dict() if summary.explanation is not None else None,
-        "story": [{"at": at, "what": message} for at, message in summary.story],
+        "story": [{"at": event.at, "what": event.text} for event in summary.story],
         "replay": replay_command(summary.case, options),
         "replayOvsdb": replay_command(summary.case, options, "ovsdb"),
         "digest": summary.digest,

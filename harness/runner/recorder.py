@@ -115,8 +115,8 @@ class RunRecorder:
         self._attempts.append(RecordedAttempt(tuple(self._steps), self._total, description))
         self._steps.clear()
 
-    def record_event(self, at: float, kind: MarkKind, description: str) -> None:
-        self._marks.append(TimelineEvent(at, kind, description))
+    def record_event(self, at: float, kind: MarkKind, description: str, *, is_step_start: bool = False) -> None:
+        self._marks.append(TimelineEvent(at, kind, description, is_step_start=is_step_start))
 
     def record_message(self, message: RecordedMessage) -> None:
         """Record a message between two servers."""

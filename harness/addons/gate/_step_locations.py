@@ -9,7 +9,7 @@ from harness.addons.gate.result import FailureMode
 from harness.addons.gate.subject import Subject
 from harness.addons.runbooks.lint import LintFinding
 from harness.addons.runbooks.lint.base import RULE_TEXTS
-from harness.cluster.runs.explanation import StepReference
+from harness.cluster.event_tags import StepReference
 from harness.procedures.steps import Step
 
 

@@ -36,9 +36,8 @@ from harness.addons.gate.subject import Subject
 from harness.addons.runbooks import reader
 from harness.addons.runbooks.execution.exports.operators import UnsupportedExport
 from harness.addons.runbooks.execution_method import INTERPRETER_METHOD
-from harness.cluster.event_tags import StepEvent
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.explanation import Explanation, StepReference
+from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
 from harness.invariants.base import find_violation_time
 from harness.rehearsal import single_run, worker_pool
@@ -47,7 +46,6 @@ from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.waiver import find_waived_steps
 from harness.util.signals import Halted, allow_interruption
-from harness.util.tagged_text import find_tag
 
 _DEFAULT_SETTINGS = GateSettings()
 
@@ -198,14 +196,14 @@ def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
         return 0
     run, written_steps = failure.shortest_run, subject.to_runbook(failure.variant)[0].steps
     explanation = run.explanation or Explanation()
-    changes = (find_tag(message, StepReference) for _, message in reversed(explanation.events))
+    changes = (event.step for event in reversed(explanation.events))
     for step in filter(None, (explanation.causing_step, *changes)):
         # A rerun may use the steps of the built-in procedure, which the file does not have.
         if step.number <= len(written_steps) and written_steps[step.number - 1].step.title == step.title:
             return written_steps[step.number - 1].line
     when = round(find_violation_time(run.problems[0]), 0)  # Reports show the time in whole seconds.
-    events = (find_tag(message, StepEvent) for at, message in run.story if at <= when)
-    started = [written_steps[event.number - 1] for event in events if event and event.number <= len(written_steps)]
+    logged = (event.step for event in run.story if event.at <= when)
+    started = [written_steps[step.number - 1] for step in logged if step and step.number <= len(written_steps)]
     candidates = [written for written in started if not written.step.read_only] or started
     return candidates[-1].line if candidates else subject.line
 

@@ -33,7 +33,7 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
     if (step := first_failed_step(recording)) is None:
         return replace(failure, shortest_run=summary, simulated_recording=recording)
     reason = f"the plan stops at step {step.number} ({step.title}): {step.reply}"
-    first_attempt = tuple(event for event in summary.story if event[0] <= (step.ended or step.started))
+    first_attempt = tuple(event for event in summary.story if event.at <= (step.ended or step.started))
     shortest = replace(summary, problems=(RunNote(reason),), story=first_attempt)
     return replace(
         failure,

@@ -63,7 +63,7 @@ class RunbookNames:
         Its test case keeps the simulated names, so that it can be replayed.
         """
         run = failure.shortest_run
-        events = tuple((at, self.rename_in_text(message)) for at, message in run.story)
+        events = tuple(replace(event, text=self.rename_in_text(event.text)) for event in run.story)
         problems = tuple(replace(problem, text=self.rename_in_text(problem.text)) for problem in run.problems)
         shortest = replace(run, problems=problems, story=events)
         if run.explanation is not None:

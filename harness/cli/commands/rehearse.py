@@ -46,6 +46,7 @@ from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_r
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster import Versions
+from harness.cluster.event_tags import IMPACT_EVENTS
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.symptom import WRITE_STALL
 from harness.cluster.spec import ClusterSpec
@@ -61,18 +62,17 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
-from harness.rehearsal.replay import ImpactEvent, replay_case
+from harness.rehearsal.replay import replay_case
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
 from harness.report.rehearsal_parts.lab_origin import LabOrigin
 from harness.report.rehearsal_parts.stalls import format_run_stalls
-from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, summary_data
+from harness.report.rehearsal_text import event_log_lines, explanation_lines, format_event, replay_command, summary_data
 from harness.report.switch_text import format_run_restarts
 from harness.report.tested_releases import format_releases, serialize_releases
 from harness.report.uncopied_problems import serialize_uncopied
 from harness.util.signals import block_signals
-from harness.util.tagged_text import has_tag
 
 if TYPE_CHECKING:
     from harness.cli.inputs.runbooks import SelectedRunbook
@@ -590,7 +590,7 @@ def _run_once(
     event_log = list(event_log_lines(summary))
     if recorder is not None and recorder.stays and options.path is None:
         # The other events were already printed during the run.
-        event_log[:-1] = [line for line in event_log[:-1] if has_tag(line, *ImpactEvent)]
+        event_log[:-1] = [format_event(event) for event in summary.story if event.kind in IMPACT_EVENTS]
     measurements = [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
     event_log[-1:-1] = [f"{'':11}{line}" for line in measurements]
     if explanation := explanation_lines(summary):  # An exempt run has one too.

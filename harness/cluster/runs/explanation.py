@@ -6,22 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
+from harness.cluster.event_tags import Event, StepReference
 from harness.util.durations import format_clock
 from harness.util.quoting import clean
-
-
-@dataclass(frozen=True, slots=True)
-class StepReference:
-    """A step of a plan. ``file`` and ``line`` locate the code that created it, and are "" and 0 if that is unknown."""
-
-    number: int
-    title: str
-    file: str = ""
-    line: int = 0
-
-    def __str__(self) -> str:
-        location = f" ({self.file}:{self.line})" if self.file else ""
-        return f"step {self.number}, {self.title}{location}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +19,7 @@ class Explanation:
         problem: The worst violation. It is "" if the only known problem is that ``stopped_step`` did not finish.
         causing_step: The step that caused the problem, or None if no step did.
         other_cause: The cause if it is not a step, such as an injected fault, or "".
-        events: The few events that connect the cause with the problem, as (time, description) pairs.
+        events: The few events that connect the cause with the problem.
         stopped_step: The first step that did not finish, or None.
         stop_reason: The reason why that step did not finish.
         reruns: One description for each step at which later attempts stopped.
@@ -43,7 +30,7 @@ class Explanation:
     problem: str = ""
     causing_step: StepReference | None = None
     other_cause: str = ""
-    events: tuple[tuple[float, str], ...] = ()
+    events: tuple[Event, ...] = ()
     stopped_step: StepReference | None = None
     stop_reason: str = ""
     reruns: tuple[str, ...] = ()
@@ -62,8 +49,8 @@ class Explanation:
         if cause := self.causing_step or self.other_cause:
             lines.append(f"caused by {cause}")
         lines = [clean(line) for line in lines]
-        width = max((len(format_clock(at)) for at, _ in self.events), default=0)
-        lines += [f"  {format_clock(at):>{width}}  {clean(description)}" for at, description in self.events]
+        width = max((len(format_clock(event.at)) for event in self.events), default=0)
+        lines += [f"  {format_clock(event.at):>{width}}  {clean(event.text)}" for event in self.events]
         if self.problem and stop:
             lines.append(f"then {clean(stop)}")
         lines += [f"then {clean(rerun)}" for rerun in self.reruns]
@@ -82,7 +69,7 @@ class Explanation:
             "problem": self.problem or None,
             "causingStep": _step_data(self.causing_step),
             "otherCause": self.other_cause or None,
-            "events": [{"at": at, "what": description} for at, description in self.events],
+            "events": [{"at": event.at, "what": event.text} for event in self.events],
             "stoppedStep": _step_data(self.stopped_step),
             "stopReason": self.stop_reason or None,
             "reruns": list(self.reruns),
@@ -104,7 +91,7 @@ class Explanation:
             self.map_steps(lambda step: replace(step, title=convert(step.title))),
             problem=convert(self.problem),
             other_cause=convert(self.other_cause),
-            events=tuple((at, convert(description)) for at, description in self.events),
+            events=tuple(replace(event, text=convert(event.text)) for event in self.events),
             stop_reason=convert(self.stop_reason),
             reruns=tuple(map(convert, self.reruns)),
             fix=convert(self.fix),

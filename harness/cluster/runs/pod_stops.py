@@ -6,6 +6,8 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import NamedTuple
 
+from harness.cluster.event_tags import Event
+
 
 class StopReason(Enum):
     """The reason why Kubernetes deleted a pod or restarted its container. The values are those of ``fake_kube``."""
@@ -51,6 +53,6 @@ class CheckerAction:
     description: str
 
     @property
-    def event(self) -> tuple[float, str]:
+    def event(self) -> Event:
         """The entry for an event log."""
-        return self.at, self.description
+        return Event(self.at, self.description)

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Sequence
 
 from harness.cluster import DATABASES, ClusterView, Database, health
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.quorum import QuorumSample, sample_from_view
 from harness.cluster.runs.symptom import Symptom
@@ -22,7 +22,6 @@ from harness.invariants.actions import OperatorAction
 from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
 from harness.invariants.run_context import FAULT_GRACE_SECONDS
-from harness.util.tagged_text import tag
 
 
 class QuorumMargin(Invariant):
@@ -195,7 +194,7 @@ class WorstMargin(Invariant):
         """Record a quorum loss, and report a violation if the procedure caused it."""
         context, running = self.context, loss.running.intersection(loss.members)
         message = f"{loss.database} lost quorum ({len(running)} of {len(loss.members)} servers running)"
-        context.hear(loss.at, tag(message, Outage.NO_QUORUM))
+        context.hear(Event(loss.at, message, EventKind.NO_QUORUM))
         if self._needs_recovery() or is_loss_caused_by_fault(context, loss, new_outages):
             self.excused.add(loss.database)
             context.probes_fail_until = math.inf

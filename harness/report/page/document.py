@@ -12,8 +12,7 @@ import jinja2
 from markupsafe import Markup
 
 from harness.cluster import DATABASES
-from harness.cluster.event_tags import is_step_start
-from harness.cluster.recording import MarkKind, Recording
+from harness.cluster.recording import Recording
 from harness.report.page.grid import Grid
 from harness.report.page.spacetime import draw_diagrams
 from harness.report.page.timeline import MIN_STALL_SECONDS, configuration_intervals, draw_timeline
@@ -189,10 +188,7 @@ class Panel:
 def _build_panel(shown: DisplayedRecording) -> Panel:
     recording, history = shown.recording, shown.recording.history
     event_log = []  # Each entry is (time, kind, text). Three or more steps that start at the same time share one entry.
-    steps = {mark for mark in recording.marks if is_step_start(mark.words)}
-    for (at, are_steps), group in groupby(
-        recording.marks, lambda event: (event.at, event.kind is MarkKind.RUN and event in steps)
-    ):
+    for (at, are_steps), group in groupby(recording.marks, lambda mark: (mark.at, mark.is_step_start)):
         marks = list(group)
         if are_steps and len(marks) > 2:
             event_log.append(

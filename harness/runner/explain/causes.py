@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster.event_tags import Event
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, ServerEffect
 from harness.cluster.names import CONTROLLER
 from harness.cluster.runs.pod_stops import PodStop, StopReason
@@ -20,9 +21,6 @@ from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import Stall
 from harness.runner.explain.trace import Change, RunTrace, Stop
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import tag
-
-Event = tuple[float, str]
 
 REPORTING_DELAY = 1.0
 """The seconds on the executor's clock by which the kubelet may notice an exit after the servers have stopped."""
@@ -102,8 +100,8 @@ class CauseFinder:
 
     def list_faults(self, until: float) -> list[Event]:
         """Return the faults that were injected during the run, up to the time ``until``."""
-        events = [(at, f"injected fault: {fault}") for at, fault in self._faults]
-        return [event for event in (*events, *self._interference) if self._started <= event[0] <= until]
+        events = [Event(at, f"injected fault: {fault}") for at, fault in self._faults]
+        return [event for event in (*events, *self._interference) if self._started <= event.at <= until]
 
     def list_recent_changes(self, until: float, count: int) -> list[Event]:
         """Return the last ``count`` changes that affect the servers, their nodes or their files."""
@@ -117,8 +115,8 @@ class CauseFinder:
         if change.step is not None and change.step.attempt:
             actor += f" of attempt {change.step.attempt + 1}"
         description = f"ran: {action}, which was rejected" if change.was_rejected else self._describe_action(action)
-        text = f"{actor} {description}"
-        return action.at, text if change.step is None else tag(text, change.step.reference)
+        step = change.step.reference if change.step is not None else None
+        return Event(action.at, f"{actor} {description}", step=step)
 
     def _describe_action(self, action: OperatorAction) -> str:
         first = str(action.arguments[0]) if action.arguments else ""
@@ -210,14 +208,15 @@ class CauseFinder:
         loss = next((sample for sample in history if sample.at >= stall.start and sample.margin < 0), None)
         if loss is not None:
             cause = self.explain_quorum_loss(loss)
-            events = (*cause.events, (loss.at, f"{loss.database} lost quorum"))
+            events = (*cause.events, Event(loss.at, f"{loss.database} lost quorum"))
             return replace(cause, events=events)
         trigger = self._find_stall_trigger(stall)
         unlisted = next(((at, node) for at, node in self._unlisted_leaders if stall.start < at < stall.end), None)
         if unlisted is None or stall.database is not Database.NB:
             return replace(trigger, remedy=None)  # The trigger's fix is for a quorum loss, which did not occur.
         at, node = unlisted
-        events = (*trigger.events, (at, f"the nb leader was {node}, which OVN_DB_IPS of {CONTROLLER} did not list"))
+        election = Event(at, f"the nb leader was {node}, which OVN_DB_IPS of {CONTROLLER} did not list")
+        events = (*trigger.events, election)
         update = self.find_last_change(stall.end, lambda act: act.what == "set_env" and act.arguments[1] == CONTROLLER)
         if update is not None:
             events = (*events, self.describe(update))
@@ -252,7 +251,7 @@ class CauseFinder:
             history = self._history(database, until)
             for host in sorted(set(history[-1].members) - history[-1].running) if history else ():
                 cause = self._explain_stop(history, host)
-                still_down = until, f"the {database} member on {self._name(host)} was still not running"
+                still_down = Event(until, f"the {database} member on {self._name(host)} was still not running")
                 remedy = remedies.KEEP_MEMBER_STARTABLE if self._is_kept_from_starting(host, history[-1]) else None
                 cause = replace(cause, events=(*cause.events, still_down), remedy=remedy)
                 if cause.change is not None and cause.change.action.what == "kick":
@@ -300,9 +299,11 @@ class CauseFinder:
         node = self._name(host)
         since, stopped_at = _find_last_uptime(history, host)
         if stopped_at is None:
-            return Cause(events=((history[0].at, f"the server on {node} was not running"),))
+            return Cause(events=(Event(history[0].at, f"the server on {node} was not running"),))
         stop = self._find_pod_stop(node, since, stopped_at)
-        stop_events = describe_pod_stop(stop) if stop is not None else [(stopped_at, f"the server on {node} stopped")]
+        stop_events = (
+            describe_pod_stop(stop) if stop is not None else [Event(stopped_at, f"the server on {node} stopped")]
+        )
         changes = self._find_changes_behind(stop, host, since, stopped_at)
         is_deletion = stop is not None and stop.reason.is_requested
         # Without Kubernetes' reasons, the changes are only a guess.
@@ -316,7 +317,7 @@ class CauseFinder:
         )
         if period is not None:
             return Cause(
-                fault=str(period.fault), events=((period.start, f"injected fault: {period.fault}"), *stop_events)
+                fault=str(period.fault), events=(Event(period.start, f"injected fault: {period.fault}"), *stop_events)
             )
         events = (*map(self.describe, changes), *stop_events)
         if not changes:
@@ -333,7 +334,7 @@ class CauseFinder:
     def _list_interference(self, changes: Sequence[Change], stopped_at: float) -> list[Event]:
         """Return the interference between the last of ``changes`` and a pod deletion, which it may have caused."""
         since = changes[-1].action.at if changes else self._started
-        return [event for event in self._interference if since <= event[0] <= stopped_at]
+        return [event for event in self._interference if since <= event.at <= stopped_at]
 
     def _find_pod_stop(self, node: str, since: float, stopped_at: float) -> PodStop | None:
         stops = [stop for stop in self._pod_stops or () if stop.node == node and stop.at >= since]
@@ -378,7 +379,7 @@ class CauseFinder:
             is_kicked = node.address not in loss.members and self._find_kick(loss.database, node.address, until)
             if is_kicked and view.central_pod(node.name) is not None:
                 text = f"{node.name} was kicked but still has the label, so it has the pod that a member needs"
-                return replace(cause, events=(*cause.events, (until, text)), remedy=remedies.UNLABEL_KICKED_NODE)
+                return replace(cause, events=(*cause.events, Event(until, text)), remedy=remedies.UNLABEL_KICKED_NODE)
         return cause
 
     def explain_lost_label(self, node: str, until: float) -> Cause | None:
@@ -400,7 +401,7 @@ class CauseFinder:
         label = self.find_last_change(view.at, lambda act: act.what in ("label_node", "cordon"))
         counts = f"{count_noun(central.replicas, 'replica')}, {count_noun(len(view.labelled()), 'labeled node')}"
         events = [self.describe(change) for change in (scale, label) if change is not None]
-        events.append((view.at, f"the scheduler had no node for a pod of {CENTRAL} ({counts})"))
+        events.append(Event(view.at, f"the scheduler had no node for a pod of {CENTRAL} ({counts})"))
         schedulable = [node for node in view.labelled() if not node.unschedulable]
         remedy = remedies.MATCH_REPLICAS if len(schedulable) < central.replicas else None
         return Cause(events=tuple(events), remedy=remedy)
@@ -422,7 +423,7 @@ def _find_last_uptime(history: Iterable[QuorumSample], host: str) -> tuple[float
 def describe_pod_stop(stop: PodStop) -> list[Event]:
     if stop.reason is StopReason.REQUEST:  # The change that deleted the pod is already an event.
         return []
-    return [(stop.at, _STOP_DESCRIPTIONS[stop.reason].format(node=stop.node))]
+    return [Event(stop.at, _STOP_DESCRIPTIONS[stop.reason].format(node=stop.node))]
 
 
 def _is_central(action: OperatorAction, method: str) -> bool:

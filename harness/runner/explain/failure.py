@@ -10,6 +10,7 @@ from math import inf
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
+from harness.cluster.event_tags import Event
 from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.pod_stops import CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
@@ -28,7 +29,7 @@ from harness.procedures.custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps.command import CommandFailed
 from harness.runner.explain import remedies
-from harness.runner.explain.causes import REPORTING_DELAY, Cause, CauseFinder, Event
+from harness.runner.explain.causes import REPORTING_DELAY, Cause, CauseFinder
 from harness.runner.explain.known_issues import find_known_issues
 from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import select_stall
@@ -104,7 +105,7 @@ class FailureExplainer:
         loss = next((found for found in preceding if rate_damage(found) is Damage.QUORUM), None)
         explanation = self._explain_violation(loss or first, until=lost_at)
         if loss is not None and loss is not first:
-            earlier = first.at or 0.0, f"{first.text.removeprefix('operator: ')} ({first.invariant})"
+            earlier = Event(first.at or 0.0, f"{first.text.removeprefix('operator: ')} ({first.invariant})")
             explanation = replace(explanation, events=select_events([earlier, *explanation.events]))
         # Lost data has no cause of its own, so it keeps that of the violation which preceded it.
         problems = (*violations, *end_problems)
@@ -235,7 +236,7 @@ class FailureExplainer:
             return replace(cause, events=(*cause.events, *events))
         # Later events only follow from the deleted database, so they must not displace it.
         cause = replace(cause, events=(*select_events([*cause.events, *events])[2 - MAX_EVENTS :], deletion))
-        kick = self._causes.find_last_change(deletion[0], lambda act: act.what == "kick")
+        kick = self._causes.find_last_change(deletion.at, lambda act: act.what == "kick")
         if kick is None:
             return cause
         return Cause(kick, events=(self._causes.describe(kick), *cause.events), remedy=remedies.UPDATE_LIST_BEFORE_KICK)
@@ -319,4 +320,4 @@ def _describe_reruns(stops: Sequence[Stop]) -> str:
 
 def select_events(events: Sequence[Event]) -> tuple[Event, ...]:
     """Return the latest of ``events`` in chronological order, without duplicates."""
-    return tuple(sorted(dict.fromkeys(events), key=lambda event: event[0])[-MAX_EVENTS:])
+    return tuple(sorted(dict.fromkeys(events), key=lambda event: event.at)[-MAX_EVENTS:])

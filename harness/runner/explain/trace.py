@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 from harness.cluster import DATABASES, ClusterView
-from harness.cluster.runs.explanation import StepReference
+from harness.cluster.event_tags import Event, StepReference
 from harness.errors import NothingToDo, OvnswapError
 from harness.invariants import OperatorAction, Violation
 from harness.procedures.plan import Plan, is_python_procedure
@@ -72,8 +72,8 @@ def _has_lone_leader(view: ClusterView) -> bool:
 class RunTrace:
     """The changes and stops of one run, in order.
 
-    Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``interference`` has the time and
-    description of each injected fault that affects the operator instead of a node. ``has_finished`` is true if the last
+    Each change keeps a cluster view in memory, so only runs in a lab have a trace. ``interference`` has an event
+    for each injected fault that affects the operator instead of a node. ``has_finished`` is true if the last
     attempt ran to the end of its plan. ``unlisted_leaders`` has the time and node of each poll at which the write
     clients did not list nb's leader.
     """
@@ -82,7 +82,7 @@ class RunTrace:
         self.started = started
         self.changes: list[Change] = []
         self.stops: list[Stop] = []
-        self.interference: list[tuple[float, str]] = []
+        self.interference: list[Event] = []
         self.steps: list[tuple[float, StartedStep]] = []
         self.unlisted_leaders: list[tuple[float, str]] = []
         self.has_finished = False

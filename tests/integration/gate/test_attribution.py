@@ -67,7 +67,7 @@ def test_failure_names_harmful_change_and_its_fix(tmp_path: Path, name: str) -> 
     explanation = explain_script_failure(result)
     assert explanation is not None
     assert (result.line, explanation.fix) == (line, remedy.text), explanation
-    assert any(text.startswith(f"line {line}: ") for _, text in explanation.events)
+    assert any(event.text.startswith(f"line {line}: ") for event in explanation.events)
     assert not result.has_given_up
 
 

@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_16_2
+from harness.cluster.event_tags import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.diagnosis import findings
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import idle_cluster_case
-from harness.rehearsal.replay import ImpactEvent, replay_case
+from harness.rehearsal.replay import replay_case
 from harness.runner import Runner, _split_leaders
-from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.truth.fault_stalls import FIRST, FOURTH, MARGIN, SECOND, THIRD, V1_15_24
 
@@ -30,8 +30,8 @@ def replay(at, versions=V1_16_2):
     return replay_case(replace(REPLACEMENT, spec=spec, hits=(PlannedFault.parse(at),)))
 
 
-def list_times(run, event):
-    return [at for at, text in run.story if has_tag(text, event)]
+def list_times(run, kind: EventKind):
+    return [event.at for event in run.story if event.kind is kind]
 
 
 @pytest.fixture
@@ -57,8 +57,8 @@ def test_run_keeps_quorum_and_reports_lasting_stall_if_transfer_is_withheld(warn
     run = replay(f"14:before:node-loss@{FIRST}")
     assert (run.has_failed, run.without, run.ends_without_quorum) == (False, 0, False)
     assert run.stalls_until_repair
-    assert list_times(run, ImpactEvent.FAULT_REPAIRED) == [run.repaired_at]
-    assert max(list_times(run, ImpactEvent.WRITES_RESUMED)) > run.repaired_at
+    assert list_times(run, EventKind.FAULT_REPAIRED) == [run.repaired_at]
+    assert max(list_times(run, EventKind.WRITES_RESUMED)) > run.repaired_at
     (warning,) = warnings
     assert mentions(warning, SECOND, FOURTH)
 
@@ -76,15 +76,15 @@ def test_stall_is_not_lasting_if_writes_resume_while_node_is_down(lost, versions
 
 def test_stall_is_not_lasting_if_lab_repairs_node_during_election():
     run = replay_case(idle_cluster_case(REPLACEMENT.spec, "node-loss", FIRST))
-    assert min(list_times(run, ImpactEvent.WRITES_STOPPED)) <= run.repaired_at
-    assert max(list_times(run, ImpactEvent.WRITES_RESUMED)) > run.repaired_at
+    assert min(list_times(run, EventKind.WRITES_STOPPED)) <= run.repaired_at
+    assert max(list_times(run, EventKind.WRITES_RESUMED)) > run.repaired_at
     assert not run.stalls_until_repair
 
 
 def test_temporary_fault_is_not_repaired_by_lab():
     run = replay(f"14:before:disk-full@{FIRST}")
     assert (run.repaired_at, run.stalls_until_repair) == (None, False)
-    assert not list_times(run, ImpactEvent.FAULT_REPAIRED)
+    assert not list_times(run, EventKind.FAULT_REPAIRED)
 
 
 @pytest.mark.usefixtures("leader_cannot_return")

@@ -7,7 +7,7 @@ import pytest
 
 from harness import Fault, FaultKind, Plan, create_cluster, procedures, scenario
 from harness.cluster import CENTRAL
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import EventKind
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import Versions
@@ -17,7 +17,6 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import FAULTS
-from harness.util.tagged_text import has_tag
 from tests.support.views import names_of
 
 pytestmark = pytest.mark.slow
@@ -174,7 +173,7 @@ def test_stale_member_that_wipe_leaves_during_rollout_is_attributed_to_fault():
     spec = ClusterSpec(members=2, spares=1, versions=replace(SPEC.versions, kube_ovn="v1.13.15"))
     fault = PlannedFault(19, Position.DURING, "wipe", A)
     summary = single_run.run(Case(PlanRequest("guarded", "replace", B, C), spec, (fault,), seed=50), tell=True)
-    assert any("2 of 4" in event for _, event in summary.story)
+    assert any("2 of 4" in event.text for event in summary.story)
     assert "P2" not in {violation.invariant for violation in summary.violations}
 
 
@@ -190,7 +189,7 @@ def test_guarded_procedure_is_not_blamed_for_faults_before_its_start(verb, node,
     release = "v1.16.2" if fault == "sb-damaged" else "v1.13.15"
     spec = ClusterSpec(begin=tuple((fault, name) for name in nodes), versions=replace(SPEC.versions, kube_ovn=release))
     summary = single_run.run(Case(PlanRequest("guarded", verb, node), spec, pace=15), tell=True)
-    assert any(has_tag(event, Outage.NO_QUORUM) for _, event in summary.story)
+    assert any(event.kind is EventKind.NO_QUORUM for event in summary.story)
     assert summary.verdict is single_run.Verdict.DONE, summary.reasons
 
 

@@ -220,7 +220,7 @@ def test_replacement_finishes_after_interference(fault: str, needs_reconcile: bo
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
     run = single_run.run(hit(Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15.0), fault), tell=True)
     assert (run.verdict, run.without) == (Verdict.DONE, 0.0)
-    assert needs_reconcile == any("--reconcile" in event for _, event in run.story)
+    assert needs_reconcile == any("--reconcile" in event.text for event in run.story)
 
 
 def test_rollout_step_pauses_rollout_again_despite_stale_views() -> None:

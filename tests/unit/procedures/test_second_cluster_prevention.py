@@ -93,5 +93,5 @@ def test_repair_passes_if_second_cluster_restarts_before_first_step() -> None:
     """The rows that clients write to that cluster in the meantime stay in its renamed files."""
     pause = PlannedFault(1, Position.BEFORE, "operator-pauses")
     run = single_run.run(replace(repair_case("wipe", FIRST), hits=(pause,)), tell=True)
-    assert any(mentions(event, FIRST, "multiple leaders") for _, event in run.story)
+    assert any(mentions(event.text, FIRST, "multiple leaders") for event in run.story)
     assert run.verdict is single_run.Verdict.DONE, run.reasons

@@ -66,7 +66,7 @@ def test_moved_option_starts_cluster_with_leaders_away_from_first_node(members: 
 
 def test_pace_adds_time_between_steps() -> None:
     fast, slow = single_run.run(BY_NAME, tell=True), single_run.run(replace(BY_NAME, pace=15.0), tell=True)
-    assert slow.story[-1][0] - fast.story[-1][0] > 100
+    assert slow.story[-1].at - fast.story[-1].at > 100
 
 
 @pytest.mark.slow
@@ -76,8 +76,8 @@ def test_rehearsal_detects_release_that_deletes_database_after_kick(release: str
     case = replace(BY_NAME, spec=replace(SPEC, versions=versions), pace=15.0)
     summary = single_run.run(case, tell=True)
     assert (summary.verdict is Verdict.UNSAFE) == deletes_database
-    assert any("deletes ovnnb_db.db" in event for _, event in summary.story) == deletes_database
-    assert all(before[0] <= after[0] for before, after in zip(summary.story, summary.story[1:], strict=False))
+    assert any("deletes ovnnb_db.db" in event.text for event in summary.story) == deletes_database
+    assert all(before.at <= after.at for before, after in zip(summary.story, summary.story[1:], strict=False))
 
 
 def test_header_files_exist_only_in_releases_that_save_them() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Versions
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -17,6 +18,6 @@ def test_addition_passes_if_foreign_rollout_restarts_leader_as_it_finishes():
     spec = ClusterSpec(members=4, spares=1, versions=Versions((1, 27), "master", "newest"))
     request = PlanRequest("guarded", "add", "kube-ovn-control-plane5", fewest_restarts=True)
     run = single_run.run(Case(request, spec, (PlannedFault.parse("21:before:template"),), seed=10), tell=True)
-    finished = next(at for at, event in run.story if event == "attempt ended: done")
-    assert (finished, "nb: no leader") in run.story
+    finished = next(event.at for event in run.story if event.text == "attempt ended: done")
+    assert Event(finished, "nb: no leader", EventKind.NO_LEADER) in run.story
     assert (run.verdict, run.reasons) == (Verdict.DONE, ())

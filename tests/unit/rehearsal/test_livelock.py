@@ -49,8 +49,8 @@ def test_endlessly_resigning_leaders_are_reported_as_stuck_even_with_randomized_
     summary = single_run.run(CASE, tell=True)
     assert summary.verdict is Verdict.STUCK
     assert any("has no leader" in reason for reason in summary.reasons), summary.reasons
-    randomized_at = next(at for at, event in summary.story if event == TIMERS_RANDOMIZED)
-    timeouts = [at for at, event in summary.story if event.startswith("still unhealthy")]
+    randomized_at = next(event.at for event in summary.story if event.text == TIMERS_RANDOMIZED)
+    timeouts = [event.at for event in summary.story if event.text.startswith("still unhealthy")]
     assert len(timeouts) == 2
     assert timeouts[0] <= randomized_at <= timeouts[1] - CONVERGENCE_TIMEOUT
     assert single_run.run(CASE).digest == summary.digest
@@ -83,10 +83,10 @@ def test_endless_leader_crashes_are_reported_as_stuck() -> None:
         rehearsal.execute()
         summary = rehearsal.summary(0.0, tell=True)
     assert summary.verdict is Verdict.STUCK, summary.reasons
-    assert any(event.startswith("still unhealthy") for _, event in summary.story)
+    assert any(event.text.startswith("still unhealthy") for event in summary.story)
 
 
 def test_timers_are_not_randomized_if_cluster_becomes_healthy() -> None:
     summary = single_run.run(CASE, tell=True)
     assert summary.verdict is Verdict.DONE
-    assert TIMERS_RANDOMIZED not in [event for _, event in summary.story]
+    assert TIMERS_RANDOMIZED not in [event.text for event in summary.story]

@@ -59,7 +59,7 @@ def test_run_and_rerun_fail_until_member_has_its_label_again(verb: str) -> None:
 def test_removal_is_reconciled_after_second_operator_unlabels_remaining_member() -> None:
     case = hit(Case(REQUESTS["remove"], LAB), "pause ovn-central:during:other-operator")
     summary = single_run.run(case, tell=True)
-    assert any(f"the second operator: unlabel {THIRD}" in event for _, event in summary.story)
+    assert any(f"the second operator: unlabel {THIRD}" in event.text for event in summary.story)
     assert summary.ends[0] == "stopped"
     assert summary.verdict is Verdict.DONE, summary.reasons
 

@@ -63,7 +63,7 @@ def test_sets_of_nodes_that_may_stay_broken_account_for_unresponsive_member() ->
 def test_default_schedule_heals_all_faults() -> None:
     summary = single_run.run(PARTITIONED, tell=True)
     assert (summary.verdict, summary.ends[0], summary.ends[-1]) == (Verdict.DONE, "stopped", "done")
-    assert "all faults are healed" in [event for _, event in summary.story]
+    assert "all faults are healed" in [event.text for event in summary.story]
 
 
 @pytest.mark.slow
@@ -74,10 +74,10 @@ def test_run_does_not_wait_for_node_that_stays_broken() -> None:
         rehearsal.execute()
         at, full_view = lab.now(), lab.view()
         summary = rehearsal.summary(0.0, tell=True)
-    assert f"nodes left broken: {SECOND}" in [event for _, event in summary.story]
+    assert f"nodes left broken: {SECOND}" in [event.text for event in summary.story]
     assert health.all_problems(full_view), "the node is still partitioned"
     assert partial_heal.problems(full_view, (SECOND,)) == []
-    broken = next(when for when, event in summary.story if event.startswith("nodes left broken"))
+    broken = next(event.at for event in summary.story if event.text.startswith("nodes left broken"))
     assert at - broken < single_run.CONVERGENCE_TIMEOUT
     assert summary.verdict is Verdict.REFUSED
     assert "Q-STRICT" in summary.reasons[0]

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_16_2
+from harness.cluster.event_tags import Event
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run, worker_pool
@@ -56,7 +57,7 @@ def test_failure_that_fresh_run_does_not_confirm_is_not_reported(monkeypatch: py
 def test_confirmations_repeat_only_new_failures_and_shorter_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     repeated = []
     runs = [
-        replace(summary(Verdict.STUCK, reason), story=((0.0, "event"),) * events)
+        replace(summary(Verdict.STUCK, reason), story=(Event(0.0, "event"),) * events)
         for reason, events in (("a", 2), ("a", 3), ("b", 3), ("a", 1))
     ]
     confirmations = Confirmations()

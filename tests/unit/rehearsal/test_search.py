@@ -13,7 +13,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Versions
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest
@@ -22,7 +22,6 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import Verdict
-from harness.util.tagged_text import has_tag
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
@@ -46,7 +45,7 @@ def fault_free_removal() -> single_run.RunSummary:
 def event_log(case: Case, *hits: str) -> tuple[tuple[float, str], ...]:
     """Run the case with the given faults and return its event log."""
     case = Case(case.wanted, case.spec, tuple(PlannedFault.parse(hit) for hit in hits), case.seed)
-    return single_run.run(case, tell=True).story
+    return tuple((event.at, event.text) for event in single_run.run(case, tell=True).story)
 
 
 def step(case: Case, title: str) -> int:
@@ -99,7 +98,7 @@ def test_run_that_loses_lock_pauses_rollout_and_rerun_finishes() -> None:
     summary = rehearse(REMOVE, f"{step(REMOVE, 'roll pod 2 of 3')}:during:lost-lock")
     assert summary.verdict is Verdict.DONE, summary.reasons
     assert summary.ends[:2] == ("stopped", "done")
-    assert not [event for _, event in summary.story if "kubectl rollout pause" in event]
+    assert not [event.text for event in summary.story if "kubectl rollout pause" in event.text]
 
 
 def test_kick_that_was_never_sent_after_lock_loss_is_not_violation() -> None:
@@ -191,7 +190,7 @@ def test_documented_removal_loses_quorum_without_faults() -> None:
     summary = rehearse(DOCUMENTED)
     assert summary.verdict is Verdict.UNSAFE
     assert any(reason.startswith("P2:") for reason in summary.reasons)
-    assert any(has_tag(event, Outage.NO_QUORUM) for _, event in summary.story)
+    assert any(event.kind is EventKind.NO_QUORUM for event in summary.story)
 
 
 def test_second_cluster_makes_run_unsafe() -> None:

@@ -118,7 +118,7 @@ def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
         PlannedFault.parse("2:elected:partition@kube-ovn-control-plane2"),
     )
     summary = single_run.run(replace(base, hits=hits), tell=True)
-    at = {event.partition(":")[0]: at for at, event, *_ in summary.story if "is partitioned" in event}
+    at = {event.text.partition(":")[0]: event.at for event in summary.story if "is partitioned" in event.text}
     assert set(at) == {FIRST, "kube-ovn-control-plane2"}
     assert 0 < at["kube-ovn-control-plane2"] < 12, "the second fault follows one election later"
     first_fault_only = hunt.run_and_record_states(replace(base, hits=hits[:1]))

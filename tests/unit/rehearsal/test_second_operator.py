@@ -32,7 +32,7 @@ CONCURRENT_REMOVALS = hit(
 def test_both_removals_finish_after_second_operator_retries() -> None:
     summary = single_run.run(CONCURRENT_REMOVALS, tell=True)
     assert (summary.verdict, summary.ends) == (Verdict.DONE, ("stopped", "done")), summary.reasons
-    second = [event for _, event in summary.story if event.startswith("the second operator: ")]
+    second = [event.text for event in summary.story if event.text.startswith("the second operator: ")]
     assert sum("runs the same command again" in event for event in second) == 1
     assert single_run.run(CONCURRENT_REMOVALS).digest == summary.digest
 

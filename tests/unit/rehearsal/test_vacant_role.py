@@ -28,12 +28,12 @@ def rehearse(step: Step, *faults: str) -> RunSummary:
 
 
 def times_of(summary: RunSummary, text: str) -> list[float]:
-    return [at for at, event in summary.story if text in event]
+    return [event.at for event in summary.story if text in event.text]
 
 
 def crashes(summary: RunSummary) -> list[tuple[float, str]]:
     words = get_fault("crash").words
-    return [(at, event.partition(":")[0]) for at, event in summary.story if event.endswith(words)]
+    return [(event.at, event.text.partition(":")[0]) for event in summary.story if event.text.endswith(words)]
 
 
 @pytest.mark.parametrize("step", [AwaitInOrder(), Sleep(300)], ids=["polling", "sleeping"])

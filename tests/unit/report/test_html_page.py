@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
+from harness.cluster.event_tags import StepReference
 from harness.cluster.recording import Margin, MarkKind, ServerState, ServerTimeline, TimelineEvent
-from harness.cluster.runs.explanation import Explanation, StepReference
+from harness.cluster.runs.explanation import Explanation
 from harness.report.page import DisplayedRecording, ReportRun, Table, render
 from harness.report.page.spacetime import draw_diagrams
 from harness.report.page.svg import TimeScale, element

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.cluster.event_tags import Event
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
@@ -116,7 +117,7 @@ def test_grid_size_does_not_grow_with_runs() -> None:
     def measure_cells(count: int) -> int:
         tally = RehearsalTally()
         for _ in range(count):
-            tally.add(faulty_run("9:during:crash@ams-1", story=((0.0, "event"),) * count))
+            tally.add(faulty_run("9:during:crash@ams-1", story=(Event(0.0, "event"),) * count))
         return len(pickle.dumps(tally.by_cell))
 
     assert measure_cells(200) == measure_cells(2)

@@ -13,19 +13,18 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
 from harness.rehearsal.idle_stall import measure_idle_stall
-from harness.rehearsal.replay import ImpactEvent, add_impact_events
+from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.single_run import RunSummary, Verdict, _is_longest_stall_lasting
-from harness.rehearsal.timeline import NewLeaderEvent
 from harness.rehearsal.worst_stalls import Stall
 from harness.report.page import render
 from harness.report.rehearsal_parts.stalls import ENDED_BY_RERUN, describe_exempt_runs, format_run_stalls
 from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehearsal_lines
-from harness.util.tagged_text import find_tag, tag
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, labeled, mentions
@@ -132,20 +131,20 @@ def test_event_log_distinguishes_resumed_writes_from_end_of_run() -> None:
     history = replace(build_history((11, 30, 31), (11, 20)), undelayed=build_history((11, 30, 31), (11, 12)))
     stops = [PodStop(2.0, "ams-1", StopReason.EXITED), PodStop(15.0, "ams-2", StopReason.ROLLOUT)]
     events = add_impact_events(FAULT_FREE, history, stops).story
-    assert [(at, find_tag(event, ImpactEvent)) for at, event in events] == [
-        (11, ImpactEvent.WRITES_STOPPED),
-        (12, ImpactEvent.WRITES_STOPPED),
-        (15, ImpactEvent.POD_STOPPED),
-        (30, ImpactEvent.WRITES_RESUMED),
-        (32, ImpactEvent.WRITES_STILL_STOPPED),
+    assert [(event.at, event.kind) for event in events] == [
+        (11, EventKind.WRITES_STOPPED),
+        (12, EventKind.WRITES_STOPPED),
+        (15, EventKind.POD_STOPPED),
+        (30, EventKind.WRITES_RESUMED),
+        (32, EventKind.WRITES_STILL_STOPPED),
     ]
-    assert "ams-2" in events[2][1]
+    assert "ams-2" in events[2].text
 
 
 @pytest.mark.parametrize("reason", StopReason)
 def test_event_log_names_node_for_every_stop_reason(reason: StopReason) -> None:
-    ((_, event),) = add_impact_events(FAULT_FREE, History(0.0, 1.0, ()), [PodStop(0.5, "ams-2", reason)]).story
-    assert "ams-2" in event
+    (event,) = add_impact_events(FAULT_FREE, History(0.0, 1.0, ()), [PodStop(0.5, "ams-2", reason)]).story
+    assert "ams-2" in event.text
 
 
 def build_case(*faults: str, members: int = 3) -> Case:
@@ -247,6 +246,6 @@ def test_stall_needs_rerun_only_if_it_lasted_until_then(rerun_at: float, is_last
 @pytest.mark.parametrize(("polled_at", "is_marked"), [(19.0, False), (21.0, True), (40.0, False)])
 def test_event_log_explains_leader_that_appears_just_after_writes_resume(polled_at: float, is_marked: bool) -> None:
     history = History(0.0, 21.0, tuple(Write(db, "row", at, at) for db in Database for at in (1.0, 20.0)))
-    event = tag("nb: new leader ams-2", NewLeaderEvent(Database.NB))
-    events = add_impact_events(replace(FAULT_FREE, story=((polled_at, event),)), history, []).story
-    assert ((polled_at, event) not in events) == is_marked
+    event = Event(polled_at, "nb: new leader ams-2", EventKind.NEW_LEADER, database=Database.NB)
+    events = add_impact_events(replace(FAULT_FREE, story=(event,)), history, []).story
+    assert (event not in events) == is_marked

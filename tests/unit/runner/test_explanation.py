@@ -102,7 +102,7 @@ def test_quorum_loss_is_traced_to_rollout_and_earlier_kick() -> None:
     assert "1 of 2" in explanation.problem
     cause = explanation.causing_step
     assert (cause.number, Path(cause.file).name, cause.line) == (6, Path(__file__).name, _line_of_cause())
-    kick, restart, deletion = (description for _, description in explanation.events)
+    kick, restart, deletion = (event.text for event in explanation.events)
     assert THIRD in kick
     assert "step 6" in restart
     assert "ReplicaSet" in deletion
@@ -129,7 +129,7 @@ def test_stuck_run_names_step_and_shows_repeated_attempts_once() -> None:
     assert summary.explanation.lines()[0].startswith("step 2, ")
     (reruns,) = summary.explanation.reruns
     assert reruns.startswith(f"{len(summary.ends) - 1} reruns")
-    failures = sum("step 2 failed" in message for _, message in summary.story)
+    failures = sum("step 2 failed" in event.text for event in summary.story)
     assert 1 <= sum("step 2 failed" in line for line in event_log_lines(summary)) < failures
 
 

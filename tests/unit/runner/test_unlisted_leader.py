@@ -7,16 +7,16 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import ClusterView, Database, Versions
+from harness.cluster.event_tags import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import SetEnv
 from harness.procedures.steps.leadership import find_leader_hosts
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.replay import ImpactEvent, replay_case
+from harness.rehearsal.replay import replay_case
 from harness.rehearsal.single_run import Verdict
 from harness.runner.unlisted_leader import RevertGuard, UnlistedLeaderLog
-from harness.util.tagged_text import has_tag
 from tests.support.views import healthy
 
 CONTROLLER = "kube-ovn-controller"
@@ -84,5 +84,5 @@ def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault
     assert (run.verdict, run.ends[0]) == (Verdict.DONE, "stopped")
     assert max(run.stalls) < 45
     assert not run.stalls_until_rerun
-    assert any(has_tag(event, ImpactEvent.LEADER_UNLISTED) for _, event in run.story)
-    assert "--reconcile" in [event for _, event in run.story if event.startswith("the operator ")][-1]
+    assert any(event.kind is EventKind.LEADER_UNLISTED for event in run.story)
+    assert "--reconcile" in [event.text for event in run.story if event.text.startswith("the operator ")][-1]

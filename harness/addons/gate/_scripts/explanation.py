@@ -5,6 +5,7 @@ from __future__ import annotations
 from harness.addons.runbooks.execution.evidence import describe_change
 from harness.addons.runbooks.execution.script_run import NO_QUORUM_MARGINS, ScriptRun
 from harness.cluster import Database
+from harness.cluster.event_tags import Event
 from harness.cluster.recording import Recording
 from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.pod_stops import CheckerActionKind, StopReason
@@ -12,7 +13,6 @@ from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.steps import Kick
 from harness.runner.explain import remedies
-from harness.runner.explain.causes import Event
 from harness.runner.explain.failure import describe_quorum_loss, select_events
 from harness.runner.explain.stalls import find_longest_stall
 
@@ -35,8 +35,10 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
         if election := _find_unlisted_nb_leader(run):
             events, remedy = (*events, election), remedies.MOVE_NB_LEADER
     selected = select_events(events)
-    if blame.request is not None and (change := (blame.request.at, describe_change(blame.request))) not in selected:
-        selected = tuple(sorted([change, *selected], key=lambda event: event[0]))  # Later events must not displace it.
+    if blame.request is not None:
+        change = Event(blame.request.at, describe_change(blame.request))
+        if change not in selected:  # Later events must not displace it.
+            selected = tuple(sorted([change, *selected], key=lambda event: event.at))
     fix = remedy.text if remedy is not None else ""
     return Explanation(problem, events=selected, fix=fix, known_issue=run.known_issue)
 
@@ -70,4 +72,4 @@ def _find_unlisted_nb_leader(run: ScriptRun) -> Event | None:
     has_old_pod = any(stop.reason is StopReason.ROLLOUT and stop.node not in replaced for stop in run.pod_stops)
     if not node or host in run.first.node_ips or not has_old_pod:
         return None
-    return at, f"{node} is the leader of nb, but the NODE_IPS of the old pods does not list it"
+    return Event(at, f"{node} is the leader of nb, but the NODE_IPS of the old pods does not list it")

@@ -10,14 +10,13 @@ from collections import Counter
 from collections.abc import Iterator
 
 from harness.addons.gate.comparison import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import EventKind
 from harness.invariants import CATALOGUE
 from harness.invariants.base import (
     Reason,
 )
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import classify_problem, normalize_reason
-from harness.util.tagged_text import has_tag
 
 MAX_DURATION_FACTOR = 1.25
 """The factor by which an inherited outage may grow, in addition to a fixed margin."""
@@ -79,7 +78,7 @@ def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
 
 
 def _count_quorum_losses(run: RunSummary) -> int:
-    return sum(has_tag(event, Outage.NO_QUORUM) for _, event in run.story)
+    return sum(event.kind is EventKind.NO_QUORUM for event in run.story)
 
 
 def _list_durations(run: RunSummary, base: RunSummary) -> Iterator[tuple[str, float, float, float]]:

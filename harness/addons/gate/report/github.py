@@ -35,12 +35,11 @@ from harness.addons.gate.report.text import (
 )
 from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
 from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
-from harness.cluster.event_tags import Outage
-from harness.report.rehearsal_text import event_log_lines, explanation_lines
+from harness.cluster.event_tags import OUTAGE_EVENTS
+from harness.report.rehearsal_text import condense_events, event_log_lines, explanation_lines, format_event
 from harness.report.switch_text import describe_skipped_handovers
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
-from harness.util.tagged_text import has_tag, keep_tags
 
 SUMMARY_LIMIT = 1024 * 1024
 """The maximum size of a step summary, in bytes."""
@@ -59,10 +58,11 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
     """
     for result in results:
         for failure in result.failures[:1]:
-            events = [keep_tags(line.strip(), line) for line in event_log_lines(failure.shortest_run)][:-1]
-            first = next((at for at, line in enumerate(events) if has_tag(line, *Outage)), len(events) - 1)
+            events = list(condense_events(failure.shortest_run.story))
+            first = next((index for index, event in enumerate(events) if event.kind in OUTAGE_EVENTS), len(events) - 1)
             more = len(result.failures) - 1
-            excerpt = events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]
+            shown = events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]
+            excerpt = [format_event(event).strip() for event in shown]
             lines = [format_failure_headline(failure), *(explanation_lines(failure.shortest_run) or excerpt)]
             lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
             lines += [

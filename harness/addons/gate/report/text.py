@@ -47,7 +47,6 @@ from harness.addons.runbooks.lint.rules import NOT_REACHED
 from harness.cluster import Versions
 from harness.cluster.ovs_restart.counting import find_worst_restarts
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.runs.explanation import StepReference
 from harness.cluster.runs.symptom import FAILED_SCRIPT
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
@@ -61,7 +60,6 @@ from harness.report.uncopied_problems import serialize_uncopied
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
 
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
@@ -187,7 +185,7 @@ def _describe_stuck_step(failure: FailureMode) -> str:
         return ""
     if explanation.causing_step is None and not explanation.fix:
         return ""  # The explanation found no cause, so its events are only the most recent changes.
-    changes = (find_tag(message, StepReference) for _, message in reversed(explanation.events))
+    changes = (event.step for event in reversed(explanation.events))
     change = next(filter(None, (explanation.causing_step, *changes)), None)
     if change is None or change.number == explanation.stopped_step.number:
         return ""

@@ -15,6 +15,7 @@ from itertools import product
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.evidence import ScriptEvidence, describe_change
 from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster.event_tags import Event
 from harness.cluster.runs.quorum import QuorumSample
 from harness.invariants import Violation
 from harness.invariants.actions import STOP_SERVERS
@@ -37,7 +38,7 @@ from harness.invariants.procedure import (
 )
 from harness.invariants.workloads import WorkloadsServe
 from harness.runner.explain import remedies
-from harness.runner.explain.causes import STALL_ONSET, Cause, Event, concerns_node, is_disruptive
+from harness.runner.explain.causes import STALL_ONSET, Cause, concerns_node, is_disruptive
 from harness.runner.explain.failure import PREDICTION_SECONDS, RECENT_CHANGES
 from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import Stall
@@ -95,7 +96,7 @@ def _build_blame(evidence: ScriptEvidence, failure: Reason, cause: Cause, at: fl
     """Convert ``cause`` to a blame. If it names no change, use the last disruptive one by the time ``at``."""
     events = (*evidence.list_faults(at), *cause.events)
     if request := evidence.find_request(cause.change):
-        return Blame(failure, request, (*events, (request.at, describe_change(request))), cause.remedy)
+        return Blame(failure, request, (*events, Event(request.at, describe_change(request))), cause.remedy)
     request = evidence.find_request(evidence.find_last_change(at, is_disruptive))
     if request is None:
         request = next((earlier for earlier in reversed(evidence.requests) if earlier.at <= at), None)
@@ -175,7 +176,7 @@ def _attribute_incomplete_kick(
     has_kicked = any(kick.action.database is database for kick in kicks)
     for request in () if has_kicked else reversed(evidence.list_ineffective_requests()):
         if request.at <= at and "cluster/kick" in request.what and database.schema in request.what:
-            events = (*evidence.list_faults(at), (request.at, describe_change(request)))
+            events = (*evidence.list_faults(at), Event(request.at, describe_change(request)))
             return Blame(failure, request, events, remedies.CHECK_KICK)
     unpaired = [kick for kick in kicks if any((db, kicked_host(kick.action)) not in kicked for db in DATABASES)]
     hosts = {kicked_host(kick.action) for kick in unpaired}
@@ -272,11 +273,13 @@ def _attribute_wrong_value(evidence: ScriptEvidence, problem: Reason, *, has_fin
     if setter.method == "set_env":  # kubectl sends no request for a command that repeats the current list.
         for call in reversed(evidence.calls):
             if str(setter.target) in call.typed and "_IPS=" in call.typed:
-                return Blame(problem, call, ((end.at, f"{describe_change(call)} did not change the list"),), remedy)
+                return Blame(
+                    problem, call, (Event(end.at, f"{describe_change(call)} did not change the list"),), remedy
+                )
     # Outdated pods have missed a change of their own list. All other values are compared with NODE_IPS.
     owners = (workload.name for workload in end.workloads if setter == SetBy("delete_pods", workload.app))
     change = _find_last_setting(evidence, SetBy("set_env", next(owners, CENTRAL)))
-    omission = end.at, remedies.OMISSIONS[setter.method].format(target=setter.target)
+    omission = Event(end.at, remedies.OMISSIONS[setter.method].format(target=setter.target))
     return _build_blame(evidence, problem, Cause(change, events=(omission,), remedy=remedy), end.at)
 
 

@@ -6,9 +6,10 @@ from collections.abc import Collection, Mapping, Sequence
 
 from harness.addons.lab.kube.requests import RecordedRequest
 from harness.addons.runbooks.execution.plan_executor import PLAN_CLIENT
+from harness.cluster.event_tags import Event
 from harness.cluster.faults import Fault
 from harness.invariants.procedure import WorstMargin
-from harness.runner.explain.causes import CauseFinder, Event
+from harness.runner.explain.causes import CauseFinder
 from harness.runner.explain.trace import Change
 from harness.runner.session import Observer
 
@@ -63,8 +64,8 @@ class ScriptEvidence(CauseFinder):
         request = self.find_request(change)
         if request is not None and self.is_delayed(change):
             where = f" of line {request.line}" if request.line else ""
-            return change.action.at, f"the pending shutdown{where} stopped {change.action.arguments[0]}"
-        return super().describe(change) if request is None else (request.at, describe_change(request))
+            return Event(change.action.at, f"the pending shutdown{where} stopped {change.action.arguments[0]}")
+        return super().describe(change) if request is None else Event(request.at, describe_change(request))
 
 
 def describe_change(request: RecordedRequest) -> str:

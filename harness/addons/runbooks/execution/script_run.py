@@ -50,7 +50,7 @@ from harness.addons.runbooks.formats.source_file import decode_placeholders, rew
 from harness.addons.runbooks.player import MAX_OUTPUT_BYTES, READING_SECONDS, RunbookInterpreter
 from harness.addons.runbooks.stub_rules import suggest_stubs
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.recording import Margin, MarkKind, Recording
 from harness.cluster.runs.pod_stops import CheckerAction, PodStop
@@ -88,7 +88,6 @@ from harness.runner.explain.stalls import select_stall
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.bounded_read import read_tail
-from harness.util.tagged_text import tag
 
 if TYPE_CHECKING:
     from harness.addons.lab.server.app import ApiServer
@@ -330,22 +329,22 @@ class ScriptRun:
         return outages[0] if outages and not self.problems else None
 
     @property
-    def event_log(self) -> tuple[tuple[float, str], ...]:
-        """The event log of the script's changes and the cluster's events, as (time, message) pairs."""
+    def event_log(self) -> tuple[Event, ...]:
+        """The event log of the script's changes and the cluster's events."""
         # One command may delete several pods, so deduplicate by message.
         change_times = {describe_change(change): change.at for change in reversed(self.changes)}
-        events = [(at, text) for text, at in change_times.items()]
+        events = [Event(at, text) for text, at in change_times.items()]
         events += [action.event for action in self.container_actions]
-        events += [(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT]
+        events += [Event(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT]
         for database, margins in self.judged.recording.margins.items():
             for before, margin in pairwise(margins):
                 lost = margin.tolerated_failures in NO_QUORUM_MARGINS
                 if lost != (before.tolerated_failures in NO_QUORUM_MARGINS):
                     text = f"{database}: {'quorum lost' if lost else 'quorum regained'}"
-                    events.append((margin.at, tag(text, Outage.NO_QUORUM) if lost else text))
+                    events.append(Event(margin.at, text, EventKind.NO_QUORUM if lost else EventKind.OTHER))
         if self.outage is not None:
-            events.append((self.outage.start, tag(self.outage.violation.text, Outage.STALL)))
-        return tuple(sorted(events))
+            events.append(Event(self.outage.start, self.outage.violation.text, EventKind.STALL))
+        return tuple(sorted(events, key=lambda event: (event.at, event.text)))
 
     @property
     def has_lost_quorum(self) -> bool:
@@ -424,6 +423,7 @@ class ScriptRun:
         end = self.judged.end
         verdict, problems = self._give_verdict()
         stalls = (history.longest_stall(Database.NB), history.longest_stall(Database.SB))
+        logged = [(event.at, event.text) for event in self.event_log]
         return RunSummary(
             case=case,
             verdict=verdict,
@@ -436,7 +436,7 @@ class ScriptRun:
             without=_seconds_at_tolerance(recording, NO_QUORUM_MARGINS),
             lowest=lowest,
             story=self.event_log,
-            digest=hashlib.sha256(json.dumps([case.identity, self.event_log]).encode()).hexdigest()[:16],
+            digest=hashlib.sha256(json.dumps([case.identity, logged]).encode()).hexdigest()[:16],
             cpu=0.0,
             skipped_command=self.describe_skipped_command(),
             switch_restarts=self.judged.switch_restarts,

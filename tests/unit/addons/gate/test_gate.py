@@ -109,7 +109,7 @@ def test_gate_fails_and_shows_event_log_if_kube_ovn_bug_deletes_database(caught:
     assert caught.verdict == FAILED
     failure = caught.failures[0]
     assert failure.verdict.value == "unsafe"
-    assert any("deletes ovnnb_db.db" in message for _, message in failure.shortest_run.story)
+    assert any("deletes ovnnb_db.db" in event.text for event in failure.shortest_run.story)
     assert failure.line in (8, 10), "the failure must point at a kick"
     assert failure.shortest_run.explanation.fix == remedies.UPDATE_LIST_BEFORE_KICK.text
 
@@ -259,8 +259,8 @@ def test_gate_explains_quorum_loss_of_script_with_its_lines() -> None:
     (subject,) = subjects_from_file(SCRIPT.encode(), "change.sh", sizes=(3,))
     result = gate_runbook(subject, SINGLE_RUN)
     explanation = result.failures[0].shortest_run.explanation
-    assert any(description.startswith("line 11: ") for _, description in explanation.events)
-    assert "ReplicaSet" in explanation.events[-1][1]
+    assert any(event.text.startswith("line 11: ") for event in explanation.events)
+    assert "ReplicaSet" in explanation.events[-1].text
     assert explanation.fix.startswith("scale down")
     assert explanation.problem in "\n".join(format_annotations([result]))
 

@@ -25,7 +25,7 @@ from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
 from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
 from harness.cluster import Database, Versions
-from harness.cluster.event_tags import Outage
+from harness.cluster.event_tags import Event, EventKind
 from harness.invariants import Violation
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.request import PlanRequest
@@ -33,7 +33,6 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
-from harness.util.tagged_text import tag
 from tests.support.cli import ovnswap
 from tests.support.gate import succeed
 from tests.support.messages import mentions
@@ -182,7 +181,7 @@ def test_failure_is_inherited_only_if_base_fails_as_badly(run, is_inherited):
 
 
 def test_number_of_quorum_losses_counts_only_without_fault():
-    losses = ((1.0, tag("lost", Outage.NO_QUORUM)),) * 2
+    losses = (Event(1.0, "lost", EventKind.NO_QUORUM),) * 2
     base = violate("P2", story=losses[:1])
     assert explain_new_failure(violate("P2", story=losses), base)
     assert not explain_new_failure(violate("P2", story=losses, case=next(generate_faults()).case), base)
