@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from enum import Enum, IntEnum
 
 
@@ -27,18 +28,44 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
+@dataclass(frozen=True, slots=True)
+class NeedsAccess:
+    """A fix that recommends ``ovnswap apply``, because reading the database files needs cluster access.
+
+    ``recommendation`` is the text of the fix without any alternatives that follow it.
+    """
+
+    recommendation: str
+
+
+@dataclass(frozen=True, slots=True)
+class NeedsOutput:
+    """A fix that asks for the output of ``command``. ``suffix`` is the text between the request and the command."""
+
+    command: str
+    suffix: str = ""
+
+
 class OvnswapError(Exception):
     """The base class of user-facing errors.
 
     ``seen`` is the problem, ``why`` is its cause or consequence, and ``todo`` is the fix or the next command to run.
     ``kind`` identifies the problem for a caller that handles it specially. It is neither printed nor stored.
     ``unlabeled_member`` names the member whose missing label stopped a run, so that a rehearsal can find the cause.
+    ``needs`` has the parts of a ``todo`` that asks for more input, so that other advice can reuse them.
     """
 
     exit_code: ExitCode = ExitCode.FAILED
 
     def __init__(
-        self, seen: str, *, why: str = "", todo: str = "", kind: Enum | None = None, unlabeled_member: str = ""
+        self,
+        seen: str,
+        *,
+        why: str = "",
+        todo: str = "",
+        kind: Enum | None = None,
+        unlabeled_member: str = "",
+        needs: NeedsAccess | NeedsOutput | None = None,
     ) -> None:
         super().__init__(seen)
         self.seen = seen
@@ -46,6 +73,7 @@ class OvnswapError(Exception):
         self.todo = todo
         self.kind = kind
         self.unlabeled_member = unlabeled_member
+        self.needs = needs
 
     def __str__(self) -> str:
         return " ".join(

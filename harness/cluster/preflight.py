@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any
-
-from harness.util.tagged_text import has_tag
 
 OK, WARN, REFUSED = "ok", "warn", "refused"
 
@@ -18,11 +16,106 @@ See pkg/ovn_leader_checker in Kube-OVN.
 """
 
 
-class CommandTag(Enum):
-    """Tags for the commands of a suggested fix."""
+UNKNOWN_CAUSE = "cause unknown"
 
-    KUBECTL_LOOP = auto()
-    """A shell loop that runs only kubectl, and whose output the operator does not have to read."""
+
+class Advice(Enum):
+    """Kinds of suggested fixes that need no further data."""
+
+    WAIT = auto()
+    """Wait, then check the status again."""
+    START_NODES_OR_ELSE = auto()
+    """Start the nodes that are down. The advice also offers a plan for the case that they are permanently lost."""
+    ONLY_START_NODES = auto()
+    """Start the nodes that are down. There is no alternative."""
+    READ_FILES = auto()
+    """Read the database files, as ``ovnswap apply`` does in a helper pod. The advice also offers an alternative."""
+    ONLY_WITH_ACCESS = auto()
+    """The advice ends with a command that needs access to the cluster, and has no alternative."""
+    OPEN_PORTS = auto()
+    """Open ports in a firewall. No plan can do that, so an unfinished change would stop again."""
+
+
+@dataclass(frozen=True, slots=True)
+class OutputRequest:
+    """Advice that asks the operator for the output of diagnostic commands. ``suffix`` follows that request."""
+
+    suffix: str = ""
+
+    def format(self, *, several: bool = False) -> str:
+        return f"add the output of {'these commands' if several else 'this command'} to the input{self.suffix}"
+
+
+@dataclass(frozen=True, slots=True)
+class UnresponsivePod:
+    """Advice about a server that does not respond although its pod is running. ``preamble`` precedes the fix."""
+
+    preamble: str
+
+
+@dataclass(frozen=True, slots=True)
+class FileComparison:
+    """Advice that suggests ``ovnswap apply`` with ``arguments``, only because it compares the files on ``node``."""
+
+    node: str
+    arguments: str
+    before: str = ""
+    after: str = ""
+
+    def format(self) -> str:
+        return f"{self.before}ovnswap apply {self.arguments} compares the database files first{self.after}"
+
+
+@dataclass(frozen=True, slots=True)
+class CopyRecovery:
+    """Advice that suggests ``command`` to rebuild the databases from the copy on a node."""
+
+    before: str
+    command: str
+    after: str = ""
+
+    def format(self) -> str:
+        return self.before + self.command + self.after
+
+
+@dataclass(frozen=True, slots=True)
+class UnreadCopies:
+    """Advice about ``nodes`` that are down and may have the only copy. ``start`` says to start them."""
+
+    nodes: tuple[str, ...]
+    start: str
+
+
+AdviceKind = Advice | OutputRequest | UnresponsivePod | FileComparison | CopyRecovery | UnreadCopies
+"""The kind of a suggested fix, with the parts that are needed to adapt it or to combine it with another fix."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """A ``problem`` and its ``cause``, which reports can print on separate lines. An unknown cause is ""."""
+
+    problem: str
+    cause: str
+
+    def format(self) -> str:
+        return f"{self.problem}, because {self.cause}" if self.cause else f"{self.problem}; {UNKNOWN_CAUSE}"
+
+
+@dataclass(frozen=True, slots=True)
+class Quote:
+    """Evidence that quotes a log or Kubernetes. ``key`` is the same for all quotes of one message."""
+
+    text: str
+    key: str
+
+
+class Omission(Enum):
+    """The reason why a check could not run completely."""
+
+    NOT_CHECKED = auto()
+    """The check was not possible or not permitted."""
+    UNANSWERED = auto()
+    """The check was permitted, but got no response."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +129,16 @@ class Check:
     ``hosts`` and ``databases`` give the scope, and are empty for the whole cluster. The problem does not block a plan
     that removes or adds all of these hosts, because that plan fixes it. If ``forbids_all`` is set, the problem blocks
     such a plan too.
+
+    The remaining attributes let code make decisions without reading the text. They are neither compared nor stored.
+
+    Attributes:
+        advice: The kind of fix in ``todo``. :meth:`with_todo` and :meth:`with_fix` replace both together.
+        kubectl_loops: The number of leading ``commands`` that are shell loops which run only kubectl, and whose output
+            the operator does not have to read.
+        cause: The parts of ``seen``, if it names a cause.
+        quotes: The part of ``evidence`` that reports always show.
+        omission: The reason why the check is incomplete, or None if it ran.
     """
 
     id: str
@@ -48,6 +151,29 @@ class Check:
     hosts: tuple[str, ...] = ()
     databases: tuple[str, ...] = ()
     forbids_all: bool = False
+    advice: AdviceKind | None = field(default=None, kw_only=True, compare=False, repr=False)
+    kubectl_loops: int = field(default=0, kw_only=True, compare=False, repr=False)
+    cause: Cause | None = field(default=None, kw_only=True, compare=False, repr=False)
+    quotes: tuple[Quote, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    omission: Omission | None = field(default=None, kw_only=True, compare=False, repr=False)
+
+    def with_todo(self, todo: str, advice: AdviceKind | None = None) -> Check:
+        """Return this check with another suggested fix that has the same commands."""
+        return replace(self, todo=todo, advice=advice)
+
+    def with_fix(self, todo: str, commands: tuple[str, ...] = (), advice: AdviceKind | None = None) -> Check:
+        """Return this check with another suggested fix and other commands."""
+        return replace(self, todo=todo, commands=commands, advice=advice, kubectl_loops=0)
+
+    def with_cause(self, cause: Cause) -> Check:
+        """Return this check with ``cause`` as the observed problem."""
+        return replace(self, seen=cause.format(), cause=cause)
+
+    def with_quotes(self, quotes: Iterable[Quote]) -> Check:
+        """Return this check with ``quotes`` appended to its evidence."""
+        added = tuple(quotes)
+        evidence = (*self.evidence, *(quote.text for quote in added))
+        return replace(self, evidence=evidence, quotes=(*self.quotes, *added))
 
     def as_dict(self) -> dict[str, Any]:
         return {
@@ -86,7 +212,7 @@ class Check:
         The commands are included if all of them are kubectl commands other than ``kubectl get``. Otherwise, the text
         refers to ``ovnswap status -v``, because the operator has to read output or log in to a node.
         """
-        plain = [line for line in self.commands if not has_tag(line, CommandTag.KUBECTL_LOOP)]
+        plain = self.commands[self.kubectl_loops :]
         if any(not line.startswith("kubectl ") or line.startswith("kubectl get") for line in plain):
             return f"{self.todo} (ovnswap status -v shows the commands)"
         inline = "; ".join(command.partition("  # ")[0] for command in self.commands)

@@ -282,6 +282,7 @@ class Pod:
         init_container: The name of the init container that keeps the pod from starting, or "".
         deleted: The time at which the pod's deletion was requested, or None if it is not terminating or unknown.
         other_addresses: NODE_IPS and OVN_DB_IPS in its other containers, or None if the input does not show them.
+        has_cause_in_log: Whether ``reason`` also names the cause that a pasted log shows.
     """
 
     name: str
@@ -307,6 +308,7 @@ class Pod:
     init_container: str = field(default="", repr=False, compare=False)
     deleted: float | None = field(default=None, repr=False, compare=False)
     other_addresses: OtherAddresses | None = field(default=None, repr=False, compare=False)
+    has_cause_in_log: bool = field(default=False, kw_only=True, compare=False, repr=False)
 
     @property
     def active(self) -> bool:

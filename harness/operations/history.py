@@ -14,9 +14,10 @@ from harness.cluster.backups.restore_records import find_unfinished_restore, has
 from harness.cluster.database_copy import FileInspector, all_copies, copies_ahead, with_backups
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.missing_files import find_members_without_file, with_missing_files
+from harness.cluster.preflight import Advice
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, NO_EFFECT, RUNNING, STOPPED, RunRecord
-from harness.errors import BadInput, NothingToDo, OvnswapError, PlanStale
+from harness.errors import BadInput, NeedsAccess, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
 from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
@@ -26,7 +27,6 @@ from harness.operations._unfinished_runs import resume_advice as resume_advice  
 from harness.operations.custom.step_records import find_author
 from harness.procedures.advice.bootstrap import compact_before_start
 from harness.procedures.advice.remedy import Remedy, describe_impasse
-from harness.procedures.advice_tags import NeedsAccess
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
@@ -35,7 +35,6 @@ from harness.runner import journal
 from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import find_tag
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -145,7 +144,8 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
         if (pending := PendingSteps.from_record(record)).steps:
             record = replace(record, said=f"these steps were not run: {pending.describe()}")
     except OvnswapError as error:
-        obstacle = None if _needs_only_files(record, error.todo) else Remedy(error.todo or describe_impasse(view))
+        needs_only_files = _reads_files_itself(record) and isinstance(error.needs, NeedsAccess)
+        obstacle = None if needs_only_files else Remedy(error.todo or describe_impasse(view))
     # A recovery that has stopped ovn-central must start the pods in its own order. Started together, a node whose files
     # were set aside could bootstrap an empty database. The plan above may have failed only because it cannot read the
     # files without a helper pod, which ``resume`` creates.
@@ -185,9 +185,9 @@ def _describe_cleanup(record: RunRecord) -> str:
     )
 
 
-def _needs_only_files(record: RunRecord, advice: str) -> bool:
-    """Check whether ``advice`` asks for files that a resumed recovery reads by itself, in a helper pod."""
-    return record.verb == PlanVerb.RECOVER and find_tag(advice, NeedsAccess) is not None
+def _reads_files_itself(record: RunRecord) -> bool:
+    """Check whether resuming ``record`` reads the database files in a helper pod."""
+    return record.verb == PlanVerb.RECOVER
 
 
 def _advise_on_failed_nodes(record: RunRecord, view: ClusterView) -> str:
@@ -212,7 +212,7 @@ def _find_obstacle(record: RunRecord, view: ClusterView, read_files: FileInspect
     build = build_reference_plan if procedure_option(record.procedure) else build_plan
     plan = build(PlanRequest.from_record(record), view, read_files)
     for check in plan.refusals:
-        if not _needs_only_files(record, check.todo):
+        if not (_reads_files_itself(record) and check.advice is Advice.READ_FILES):
             return Remedy.from_check(RemedyFinder(view, read_files, begun=True).add_remedy(check))
     if plan.refusals:
         return None

@@ -28,7 +28,6 @@ from harness.procedures.planning.order_steps import BRAKE
 from harness.procedures.readdress import plan_readdress
 from harness.procedures.remedies import RemedyFinder
 from harness.procedures.retire import plan_retirement
-from harness.util.tagged_text import keep_tags
 
 __all__ = ["BRAKE", "PlanOptions", "add", "readdress", "remove", "replace", "retire"]
 
@@ -228,4 +227,4 @@ def _ask_for_files(view: ClusterView, check: Check) -> Check:
     else:
         directories = "{" + ", ".join(f"{name!r}: cluster.files({name!r})" for name in readable) + "}"
     advice = f"in Python, pass the files with options=guarded.PlanOptions(directories={directories}); otherwise, "
-    return dataclasses.replace(check, todo=keep_tags(advice + check.todo, check.todo))
+    return dataclasses.replace(check, todo=advice + check.todo)

@@ -14,15 +14,13 @@ from harness.cluster.file_problem import FileState
 from harness.cluster.preflight import WARN, Check
 from harness.errors import BadInput
 from harness.procedures import steps
-from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import format_node_script, is_searched_completely, quote_directory
+from harness.procedures.recover_errors import CopyProblem, format_node_script, is_searched_completely, quote_directory
 from harness.procedures.repair import build_node_ips_steps
 from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import with_private_files
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import tag
 
 SB = Database.SB
 EMPTY_SB = Check(
@@ -118,7 +116,8 @@ def _explain_salvage(view: ClusterView, best: DatabaseCopy, intact: Sequence[Dat
     return BadInput(
         f"the most recent copy of {best.database}, {clean(best.name)} on {node}, is damaged",
         why=f"only the records before the damage are readable; {describe_copies([best])}",
-        todo=tag(f"save its readable records and rebuild {best.database} from them{other}: {listed}", Advice.NO_COPY),
+        todo=f"save its readable records and rebuild {best.database} from them{other}: {listed}",
+        kind=CopyProblem.NONE_LEFT,
     )
 
 

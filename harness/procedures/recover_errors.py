@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from enum import Enum, auto
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles
 from harness.cluster.database_copy import LAST_COPY, FileInspector, candidate_nodes
 from harness.cluster.file_problem import FileState
 from harness.cluster.file_source import FileSource
-from harness.errors import BadInput
-from harness.procedures.advice_tags import (
-    Advice,
-    InlineCommand,
-    NeedsAccess,
-    request_output,
-)
+from harness.cluster.preflight import OutputRequest
+from harness.errors import BadInput, NeedsAccess, NeedsOutput
 from harness.procedures.planning import lookup
 from harness.procedures.recovery.standalone_copies import (
     describe_standalone_copies,
@@ -24,19 +20,37 @@ from harness.procedures.recovery.standalone_copies import (
 from harness.procedures.steps import Label, Scale, SetEnv, command_lines
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, restrict_to_node, word
-from harness.util.tagged_text import tag
 
 APPLY_EXPLANATION = "inspects the files and asks for confirmation before it changes anything"
 """The text that follows a suggested ``apply`` command when reading the files requires a helper pod."""
 
 
-def recommend_apply(command: str, *, before: str = "", after: str = "") -> str:
-    """Return the advice to run ``ovnswap apply COMMAND``, which can read the database files in the cluster.
+class CopyProblem(Enum):
+    """The kinds of errors about the copy from which a recovery would rebuild a database."""
 
-    ``before`` introduces the recommendation, and ``after`` offers alternatives.
-    """
-    recommendation = f"{before}ovnswap apply {command} {APPLY_EXPLANATION}"
-    return tag(recommendation + after, NeedsAccess(recommendation))
+    CHOICE_NEEDED = auto()
+    """The operator must select the authoritative copy with ``--copy``."""
+    NONE_LEFT = auto()
+    """No readable copy is left, and starting a node would not provide one."""
+
+
+def recommend_apply(command: str) -> str:
+    """Return the advice to run ``ovnswap apply COMMAND``, which can read the database files in the cluster."""
+    return f"ovnswap apply {command} {APPLY_EXPLANATION}"
+
+
+def needs_access_error(seen: str, *, recommendation: str, why: str = "", alternative: str = "") -> BadInput:
+    """Return an error that has the ``recommendation`` of ``ovnswap apply``, followed by any ``alternative``."""
+    return BadInput(seen, why=why, todo=recommendation + alternative, needs=NeedsAccess(recommendation))
+
+
+def needs_output_error(seen: str, *, why: str, request: NeedsOutput) -> BadInput:
+    """Return an error that asks the operator to add the output of a command to the input."""
+    return BadInput(seen, why=why, todo=format_output_request(request), needs=request)
+
+
+def format_output_request(request: NeedsOutput) -> str:
+    return f"{OutputRequest(request.suffix).format()}: {request.command}"
 
 
 def format_node_script(view: ClusterView, nodes: Iterable[str]) -> str:
@@ -54,19 +68,18 @@ def format_file_collection(view: ClusterView, nodes: Iterable[str]) -> tuple[str
     )
 
 
-def request_node_files(view: ClusterView, nodes: Iterable[str], command_line: str) -> str:
-    """Return the advice to run ``node-files.sh`` on ``nodes`` and add its output to the input.
+def request_node_files(view: ClusterView, nodes: Iterable[str], command_line: str) -> NeedsOutput:
+    """Return the request to run ``node-files.sh`` on ``nodes`` and add its output to the input.
 
     ``command_line`` is the recovery's subcommand with its options, which the advice quotes.
     """
-    request = request_output(
+    suffix = (
         ". It reads the database files on the nodes and changes nothing. Its output is enough to plan a recovery, "
         "which rebuilds only a database that has lost quorum (with a kubeconfig, "
         f"ovnswap apply {command_line} reads the "
         "files itself)"
     )
-    command = format_node_script(view, nodes)
-    return tag(f"{request}: {command}", InlineCommand(request, command))
+    return NeedsOutput(format_node_script(view, nodes), suffix)
 
 
 def explain_missing_copy(
@@ -85,7 +98,7 @@ def explain_missing_copy(
     """
     names = _join_with_and(missing)
     if restore_advice := _advise_restoring_copies(view, missing, inspect_files):
-        return BadInput(f"only a saved copy of {names} is known", todo=tag(restore_advice, Advice.NO_COPY))
+        return BadInput(f"only a saved copy of {names} is known", todo=restore_advice, kind=CopyProblem.NONE_LEFT)
     if not (candidate_nodes(view) or lookup.read_node_ips(view)):
         return _explain_unknown_members(view, names)
     ready = [node for node in candidate_nodes(view) if node.ready]
@@ -104,19 +117,18 @@ def explain_missing_copy(
             _describe_missing_copy(missing), why=f"{_join_with_and(unreachable)} may have a copy", todo=todo
         )
     if ready and not view.knows(Fact.DIRECTORY) and not any(_list_file_names(inspect_files, node) for node in ready):
-        return BadInput(
+        return needs_output_error(
             f"no files of {names} found, but the wrong directory may have been searched",
             why=f"the input does not show which directory {CENTRAL} uses",
-            todo=_request_deployment(view, "the directory and the members' addresses"),
+            request=_request_deployment(view, "the directory and the members' addresses"),
         )
     return _explain_lost_data(view, missing, ready, inspect_files)
 
 
-def _request_deployment(view: ClusterView, content: str) -> str:
-    """Return the advice to add ovn-central's Deployment to the input, because it shows ``content``."""
-    request = request_output(f". It shows {content}")
+def _request_deployment(view: ClusterView, content: str) -> NeedsOutput:
+    """Return the request to add ovn-central's Deployment to the input, because it shows ``content``."""
     command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o yaml"
-    return tag(f"{request}: {command}", InlineCommand(request, command))
+    return NeedsOutput(command, f". It shows {content}")
 
 
 def _describe_missing_copy(missing: Sequence[Database]) -> str:
@@ -168,7 +180,7 @@ def _explain_lost_data(
     ]
     if not unread:
         why = "only the members' nodes were searched"
-        return BadInput(_describe_missing_copy(missing), why=why, todo=tag(todo, Advice.NO_COPY))
+        return BadInput(_describe_missing_copy(missing), why=why, todo=todo, kind=CopyProblem.NONE_LEFT)
     commands = "; ".join(
         format_container_command(view, node.name, f"ovsdb-tool db-cid /etc/ovn/{db.file}")
         for node, db in unread
@@ -180,7 +192,8 @@ def _explain_lost_data(
     return BadInput(
         f"no copy of {_join_with_and(missing)} could be read from {files}",
         why="the files exist, but they are damaged or their servers never joined the cluster",
-        todo=tag(todo, Advice.NO_COPY),
+        todo=todo,
+        kind=CopyProblem.NONE_LEFT,
     )
 
 
@@ -198,10 +211,10 @@ def _advise_restoring_backup(view: ClusterView, missing: Sequence[Database], nod
 
 def _explain_unknown_members(view: ClusterView, databases: str) -> BadInput:
     """Return the error for a view that does not show which nodes were members, so that no files could be read."""
-    return BadInput(
+    return needs_output_error(
         f"it is unknown which nodes have the files of {databases}",
         why="no node has the label or an ovn-central pod, and no NODE_IPS was found, so no files were read",
-        todo=_request_deployment(view, "the members' addresses, and the label that their nodes need"),
+        request=_request_deployment(view, "the members' addresses, and the label that their nodes need"),
     )
 
 
@@ -258,25 +271,25 @@ def explain_uninspected_files(
     if view.from_input and (was_queried or any(any(view.statuses(database)) for database in missing)):
         seen = f"the input does not show the content of the database files on {_join_with_and(nodes)}"
         why = "no running server reports it, and only output with a checksum proves that a file is absent"
-        return BadInput(seen, why=why, todo=request_node_files(view, nodes, command_line))
+        return needs_output_error(seen, why=why, request=request_node_files(view, nodes, command_line))
     if not (pods and missing and view.unknown):  # More command output can only be added to pasted input.
-        return BadInput(
+        return needs_access_error(
             f"the database files on {_join_with_and(nodes)} have not been inspected",
             why="reading them requires a helper pod, and planning does not create pods",
-            todo=recommend_apply(command_line),
+            recommendation=recommend_apply(command_line),
         )
     commands = [
         f"until {command_lines.query_status(view, pod.name, database)}; do sleep 2; done"
         for database in missing
         for pod in pods
     ]
-    request, command = request_output(" (it waits until the servers respond)"), "; ".join(commands)
-    todo = tag(f"{request}: {command}", InlineCommand(request, command))
-    return BadInput(
-        f"the input has no {_join_with_and(missing)} status from {' or '.join(str(pod.node) for pod in pods)}",
-        why="the status shows how recent that copy is; without quorum, the servers restart repeatedly",
-        todo=recommend_apply(command_line, after=f"; without cluster access, {todo}") if was_queried else todo,
-    )
+    request = NeedsOutput("; ".join(commands), " (it waits until the servers respond)")
+    seen = f"the input has no {_join_with_and(missing)} status from {' or '.join(str(pod.node) for pod in pods)}"
+    why = "the status shows how recent that copy is; without quorum, the servers restart repeatedly"
+    if not was_queried:
+        return needs_output_error(seen, why=why, request=request)
+    alternative = f"; without cluster access, {format_output_request(request)}"
+    return needs_access_error(seen, why=why, recommendation=recommend_apply(command_line), alternative=alternative)
 
 
 def _is_unread(view: ClusterView, node: Node, database: Database, read_files: FileInspector) -> bool:

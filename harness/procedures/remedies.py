@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from harness.cluster import ClusterView, NodeFiles
-from harness.cluster.preflight import REFUSED, Check
+from harness.cluster.preflight import REFUSED, Advice, Check, FileComparison, OutputRequest
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Refused
 from harness.procedures import diagnosis
@@ -24,14 +24,9 @@ from harness.procedures.advice.candidates import (
 )
 from harness.procedures.advice.direct_fixes import RECONCILE_ADVICE, DirectFixes
 from harness.procedures.advice.plan_advice import CHECKS_WITHOUT_REMEDY, NAMED_PLAN_DESCRIPTIONS, PLAN_DESCRIPTIONS
-from harness.procedures.advice.remedy import FileComparison, Remedy, describe_impasse
+from harness.procedures.advice.remedy import Remedy, describe_impasse, request_output
 from harness.procedures.advice.returning_members import pause_before_start
 from harness.procedures.advice.search import RemedySearch
-from harness.procedures.advice_tags import (
-    Advice,
-    OutputRequest,
-    request_output,
-)
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.conditions import access
 from harness.procedures.diagnosis.conditions.wrong_values import find_overriding_finding
@@ -40,7 +35,6 @@ from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart, 
 from harness.procedures.diagnosis.reverted_advice import advise_on_reverted_change
 from harness.procedures.plan import Plan
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
-from harness.util.tagged_text import find_tag
 
 __all__ = [
     "CHECKS_WITHOUT_REMEDY",
@@ -69,13 +63,11 @@ def diagnose(
     finder = RemedyFinder(view, (files or {}).get, begun=begun)
     findings = [finder.add_remedy(check) for check in diagnosis.findings(view, files)]
     findings = advise_on_reverted_change(view, files or {}, findings)
-    requests = [(check, request) for check in findings if (request := find_tag(check.todo, OutputRequest))]
+    requests = [(check, check.advice) for check in findings if isinstance(check.advice, OutputRequest)]
     commands = tuple(dict.fromkeys(line for check, _ in requests for line in check.commands))
     if len(commands) > 1:  # List all commands under the first finding, so that the user pastes output only once.
         first, request = requests[0]
-        findings[findings.index(first)] = replace(
-            first, todo=request_output(request.suffix, several=True), commands=commands
-        )
+        findings[findings.index(first)] = request_output(commands, request.suffix, several=True).apply_to(first)
     return tuple(findings)
 
 
@@ -98,7 +90,7 @@ def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileI
         offer = (
             f"{checks[index].todo}; or, if no other change is in progress: ovnswap plan {reconciling.quoted_arguments}"
         )
-        checks[index] = replace(checks[index], todo=offer)
+        checks[index] = checks[index].with_todo(offer)
     return replace(plan, checks=tuple(checks))
 
 
@@ -107,8 +99,8 @@ def _prefer_requested_command(check: Check, request: PlanRequest) -> Check:
 
     The requested command also compares those files, and the other plan may be refused.
     """
-    comparison = find_tag(check.todo, FileComparison)
-    if comparison is None:
+    comparison = check.advice
+    if not isinstance(comparison, FileComparison):
         return check
     has_joining_node = request.verb in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.REPAIR, PlanVerb.READDRESS)
     is_joining_node = has_joining_node and comparison.node == (request.spare or request.node)
@@ -116,7 +108,8 @@ def _prefer_requested_command(check: Check, request: PlanRequest) -> Check:
     reads_holders = check.id == "second-cluster" and (has_joining_node or request.verb == PlanVerb.REMOVE)
     if not (is_joining_node or reads_holders):
         return check
-    return replace(check, todo=replace(comparison, arguments=request.quoted_arguments).format())
+    comparison = replace(comparison, arguments=request.quoted_arguments)
+    return check.with_todo(comparison.format(), comparison)
 
 
 class RemedyFinder:
@@ -139,7 +132,7 @@ class RemedyFinder:
         starts_nodes = remedy.kind in (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
         if starts_nodes and (node := find_voter_without_kubelet(self._original_view, check.hosts)) is not None:
             todo, commands = advise_kubelet_restart(self._original_view, node)  # That machine is already running.
-            return replace(check, todo=todo, commands=commands)
+            return check.with_fix(todo, commands)
         if starts_nodes:
             remedy = pause_before_start(self._original_view, remedy)
         if starts_nodes or remedy.starts_pod:

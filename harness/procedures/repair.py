@@ -17,14 +17,13 @@ from harness.cluster.exec_errors import is_container_stopped
 from harness.cluster.health import majority
 from harness.cluster.kube_ovn_releases import always_compacts
 from harness.cluster.names import MONITOR
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Check, FileComparison
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.running_releases import find_central_releases
 from harness.cluster.saved_fields import REPLICAS
 from harness.cluster.unqueried import find_failed_queries
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import diagnosis
-from harness.procedures.advice.remedy import FileComparison
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import access, non_members, storage, symptoms, tls
@@ -530,7 +529,8 @@ def _check_last_copy(view: ClusterView, node: Node, damage: MemberDamage, files:
         return []
     seen = f"the copy of {names} on {node.name} has not been inspected, and the running cluster has only one member"
     why = "that cluster may have been bootstrapped from an empty disk, in which case this copy has the real data"
-    return [Check("LAST-COPY", REFUSED, seen, why, FileComparison(node.name, f"repair {node.name}").format())]
+    comparison = FileComparison(node.name, f"repair {node.name}")
+    return [Check("LAST-COPY", REFUSED, seen, why, comparison.format(), advice=comparison)]
 
 
 def _check_kicks_keep_quorum(view: ClusterView, node: Node, damage: MemberDamage) -> list[Check]:

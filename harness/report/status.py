@@ -11,18 +11,14 @@ from harness.cluster.addresses import host_of, split_list
 from harness.cluster.database_copy import all_copies
 from harness.cluster.forecast import Standing
 from harness.cluster.ovs_restart.deferred_lists import find_deferred
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Advice, Check
 from harness.cluster.unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.view import DatabaseCopy
-from harness.procedures.advice_tags import (
-    Advice,
-)
 from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_HELD_ROLLOUT
-from harness.procedures.diagnosis.failing_pods import Quote, evidence_of, find_failing_pods, quote
+from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
 from harness.procedures.steps import PauseRollout
-from harness.util.tagged_text import find_tag, has_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,7 +178,7 @@ def build_status_report(
             # The change cannot continue for another reason. Ignore the ROLLOUT finding, because the run itself paused
             # the rollout.
             unresolved = [check for check in findings if needs_remedy(check) and check.id != "ROLLOUT"]
-            unresolved = [check for check in unresolved if not has_tag(check.todo, Advice.WAIT)]
+            unresolved = [check for check in unresolved if check.advice is not Advice.WAIT]
             blockers = sorted(unresolved, key=lambda check: bool(check.hosts) and changed_hosts.issuperset(check.hosts))
         if blockers and not change.live:
             change = replace(change, first=blockers[0].todo, commands=blockers[0].commands)
@@ -190,7 +186,7 @@ def build_status_report(
         # All findings other than the blockers result from the incomplete change, so their fix is to finish it.
         todo = "wait for the current run to finish" if change.live else f"finish the change: {change.command}"
         findings = tuple(
-            replace(finding, todo=todo, commands=()) if finding not in blockers and needs_remedy(finding) else finding
+            finding.with_fix(todo) if finding not in blockers and needs_remedy(finding) else finding
             for finding in findings
         )
     copies = all_copies(view, files or {})
@@ -212,7 +208,7 @@ def _advise_pause_first(view: ClusterView, change: IncompleteChange) -> Incomple
 
 def _find_firewall_problems(view: ClusterView, findings: Sequence[Check]) -> list[Check]:
     """Return the findings about blocked ports, except those of a node that the change has removed from NODE_IPS."""
-    problems = (check for check in findings if has_tag(check.todo, Advice.OPEN_PORTS))
+    problems = (check for check in findings if check.advice is Advice.OPEN_PORTS)
     return [check for check in problems if set(check.hosts).issubset(view.node_ips)]
 
 
@@ -227,12 +223,12 @@ def _find_outage(view: ClusterView, findings: tuple[Check, ...], rebooting: tupl
 
 def _quote_remaining_pods(view: ClusterView, findings: tuple[Check, ...]) -> tuple[Check, ...]:
     """Add the messages of the failing pods that no finding quotes to the first finding, so that none is omitted."""
-    quoted = {find_tag(text, Quote) for check in findings for text in check.evidence}
+    quoted = {item.key for check in findings for item in check.quotes}
     quotes = quote(view, evidence_of(view, find_failing_pods(view)))
-    missing = [text for text in quotes if find_tag(text, Quote) not in quoted]
+    missing = [item for item in quotes if item.key not in quoted]
     if not (missing and findings):
         return findings
-    return replace(findings[0], evidence=(*findings[0].evidence, *missing)), *findings[1:]
+    return findings[0].with_quotes(missing), *findings[1:]
 
 
 def _detect_manual_change(

@@ -8,11 +8,10 @@ from dataclasses import replace
 
 from harness.cluster import Database, NodeFiles
 from harness.cluster.logs.acceptance import RECENT_ERROR
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, UNKNOWN_CAUSE, WARN, Check
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
-from harness.procedures.diagnosis.failing_pods import UNKNOWN_CAUSE, Cause, Quote
 from harness.procedures.notes.timing import NoteTiming, select_notes, serialize_timings
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
@@ -20,7 +19,6 @@ from harness.report.status import NodeStatusRow, StatusReport
 from harness.report.wording import format_count, format_margin, format_remediation
 from harness.report.wrapping import WIDTH
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
 
 Rows = tuple[tuple[str, ...], ...]
 
@@ -83,7 +81,7 @@ def headline(found: StatusReport) -> list[str]:
 
 def _finding_lines(label: str, check: Check) -> list[str]:
     """Format the problem, its cause, the quoted evidence and the reason why it matters, each on its own line."""
-    parts = find_tag(check.seen, Cause)
+    parts = check.cause
     lines = [f"{label}: {clean(check.seen if parts is None else parts.problem)}"]
     if parts is not None:
         lines.append(f"cause: {clean(parts.cause)}" if parts.cause else UNKNOWN_CAUSE)
@@ -93,7 +91,7 @@ def _finding_lines(label: str, check: Check) -> list[str]:
 
 def _evidence_lines(check: Check) -> list[str]:
     """Format the evidence of ``check`` that quotes a log or Kubernetes."""
-    return [f"evidence: {clean(text)}" for text in check.evidence if find_tag(text, Quote) is not None]
+    return [f"evidence: {clean(quote.text)}" for quote in check.quotes]
 
 
 def has_unsafe_verdict(found: StatusReport) -> bool:

@@ -15,6 +15,7 @@ from typing import Any, Protocol, cast
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
 from harness.cluster.backups.installed_cluster import InstalledCluster
+from harness.cluster.preflight import Advice
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
 from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
@@ -24,7 +25,6 @@ from harness.cluster.timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_B
 from harness.cluster.timeouts import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import Executor, Reply, WaitTimeout
-from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
@@ -45,7 +45,6 @@ from harness.runner.journal import Journal
 from harness.runner.pod_restarts import RestartWatcher
 from harness.runner.start_guard import StartGuard
 from harness.runner.unlisted_leader import RevertGuard
-from harness.util.tagged_text import has_tag
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
@@ -595,7 +594,7 @@ class Runner:
                 fix = RemedyFinder(view, lambda _node: None).add_remedy(finding.check).one_line_fix
                 return f"{fix}; then rerun this command to resume"
             for check in findings(view):  # These are omitted above if they concern only the new node.
-                if has_tag(check.todo, Advice.OPEN_PORTS):
+                if check.advice is Advice.OPEN_PORTS:
                     return f"{check.one_line_fix}; then rerun this command to resume"
         return DEFAULT_RESUME_ADVICE
 

@@ -46,7 +46,6 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Nod
 from harness.cluster.addresses import host_of, join_list
 from harness.cluster.file_source import FileSource
 from harness.cluster.missing_files import find_members_without_file, with_missing_files
-from harness.cluster.problem_tags import ProblemKind
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
 from harness.cluster.start_failure import PodLog
@@ -56,7 +55,6 @@ from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
-from harness.util.tagged_text import tag
 
 DEFAULT_NAMESPACE = "kube-system"
 
@@ -374,7 +372,7 @@ def _pods(facts: PastedFacts, namespace: str, partly: bool) -> tuple[PodRow, ...
             pod = replace(pod, ready_since=since, created=created)
         if log is not None and not pod.ready:
             cause = f"{pod.reason or 'not Ready'}; its log shows that {log.meaning}; see ovnswap explain {log.id}"
-            pod = replace(pod, reason=tag(cause, ProblemKind.CAUSE_IN_LOG))
+            pod = replace(pod, reason=cause, has_cause_in_log=True)
         adjusted.append(replace(row, pod=pod))
     return tuple(adjusted)
 

@@ -7,10 +7,9 @@ from contextlib import contextmanager
 
 from harness.cli.inputs.snapshot import ClusterSnapshot
 from harness.cluster.procedure_names import PlanVerb
-from harness.errors import BadInput, Refused
-from harness.procedures.advice_tags import Advice, InlineCommand
+from harness.errors import BadInput, NeedsOutput, Refused
+from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.request import PlanRequest
-from harness.util.tagged_text import find_tag, has_tag
 
 
 @contextmanager
@@ -20,7 +19,7 @@ def refusing_collected_state(snapshot: ClusterSnapshot, request: PlanRequest) ->
         yield
     except BadInput as error:
         is_collected = snapshot.view.from_input and snapshot.read_at is not None
-        lacks_files = find_tag(error.todo, InlineCommand) is not None or has_tag(error.todo, Advice.NO_COPY)
+        lacks_files = isinstance(error.needs, NeedsOutput) or error.kind is CopyProblem.NONE_LEFT
         if is_collected and request.verb == PlanVerb.RECOVER and (lacks_files or not (request.gone or request.node)):
             raise Refused(error.seen, why=error.why, todo=error.todo) from None
         raise

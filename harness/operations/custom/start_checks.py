@@ -107,7 +107,7 @@ def _is_decided_by_simulation(request: PlanRequest, refusal: Check) -> bool:
 
 
 def _downgrade_to_warning(check: Check) -> Check:
-    return replace(check, verdict=WARN, todo="") if check.verdict == REFUSED else check
+    return replace(check.with_todo(""), verdict=WARN) if check.verdict == REFUSED else check
 
 
 def _check_addresses(plan: Plan, view: ClusterView) -> Iterator[Check]:

@@ -8,35 +8,28 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from enum import Enum, auto
 
 from harness.cluster.exec_errors import is_forbidden
-from harness.cluster.preflight import REFUSED, WARN, Check
+from harness.cluster.preflight import REFUSED, WARN, Check, Omission
 from harness.util.phrases import join_names
-from harness.util.tagged_text import has_tag, tag
 
 _RERUN = "rerun this command; if the query keeps failing, check the load and the kubelet of that node"
 
 
-class _CheckTag(Enum):
-    NOT_CHECKED = auto()
-    UNANSWERED = auto()
-
-
 def report_not_checked(check_id: str, subject: str, why: str, todo: str = "") -> Check:
-    return Check(check_id, WARN, tag(f"{subject} NOT CHECKED", _CheckTag.NOT_CHECKED), why, todo)
+    return Check(check_id, WARN, f"{subject} NOT CHECKED", why, todo, omission=Omission.NOT_CHECKED)
 
 
 def mark_failed_queries(check: Check, errors: Sequence[str]) -> Check:
     """Mark ``check`` as unanswered, unless each of its queries' ``errors`` is a missing permission."""
     if all(map(is_forbidden, errors)):
-        return replace(check, seen=tag(check.seen, _CheckTag.NOT_CHECKED))
-    return replace(check, seen=tag(check.seen, _CheckTag.UNANSWERED), todo=check.todo or _RERUN)
+        return replace(check, omission=Omission.NOT_CHECKED)
+    return replace(check, omission=Omission.UNANSWERED, todo=check.todo or _RERUN)
 
 
 def list_unanswered(checks: Sequence[Check]) -> list[str]:
     """Return the IDs of the checks that were permitted, but got no response."""
-    return list(dict.fromkeys(check.id for check in checks if has_tag(check.seen, _CheckTag.UNANSWERED)))
+    return list(dict.fromkeys(check.id for check in checks if check.omission is Omission.UNANSWERED))
 
 
 def describe_incomplete_result(checks: Sequence[Check]) -> str:
@@ -45,6 +38,6 @@ def describe_incomplete_result(checks: Sequence[Check]) -> str:
         return ""
     if unanswered := list_unanswered(checks):
         return f"inconclusive: the queries of {join_names(unanswered)} failed"
-    if skipped := dict.fromkeys(check.id for check in checks if has_tag(check.seen, _CheckTag.NOT_CHECKED)):
+    if skipped := dict.fromkeys(check.id for check in checks if check.omission is Omission.NOT_CHECKED):
         return f"healthy as far as checked: {join_names(skipped)} could not be checked completely"
     return ""

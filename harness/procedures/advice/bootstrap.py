@@ -6,12 +6,10 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
-from harness.cluster.preflight import CommandTag
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.steps.compaction import format_compaction, keeps_bootstrap_snapshot, sort_leader_last
 from harness.util.quoting import Expression
-from harness.util.tagged_text import tag
 
 _IS_NOT_JOINING = "grep -Eq '^Status: (cluster member|disconnected)'"
 """The test of a server's status. Without quorum, a member reports that it is disconnected, and can still compact."""
@@ -33,7 +31,7 @@ def compact_before_start(view: ClusterView, start: Remedy) -> Remedy:
         + ", because their bootstrap snapshot can split the cluster if a returning member's file is damaged. Then "
         + start.text
     )
-    return replace(start, text=text, commands=(*commands, *start.commands))
+    return replace(start, text=text, commands=(*commands, *start.commands), kubectl_loops=len(commands))
 
 
 def _format_command(view: ClusterView, database: Database) -> str:
@@ -54,4 +52,4 @@ def _format_command(view: ClusterView, database: Database) -> str:
         return ""
     pods = " ".join(advice_commands.pod_on(view, node) for node, _ in sort_leader_last(exposed))
     compact = format_compaction(view, Expression("$p"), database, _IS_NOT_JOINING)
-    return tag(f"for p in {pods}; do {compact}; done", CommandTag.KUBECTL_LOOP)
+    return f"for p in {pods}; do {compact}; done"

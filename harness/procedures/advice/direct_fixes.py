@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import DATABASES, Database, health
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Check, CopyRecovery, FileComparison, UnreadCopies
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.procedures.advice import plan_advice, remaining_change
 from harness.procedures.advice.candidates import (
@@ -13,7 +13,7 @@ from harness.procedures.advice.candidates import (
     CandidatePlans,
     find_affected_nodes,
 )
-from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy, UnreadCopies
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.advice.returning_members import ask_for_files, find_doubtful_hosts
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis.unread_copies import give_up_copy
@@ -21,7 +21,6 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.util.phrases import join_names
 from harness.util.quoting import word
-from harness.util.tagged_text import find_tag
 
 RECONCILE_ADVICE = "update NODE_IPS, the node labels and the replica count to match the Raft members"
 CLIENT_ADVICE = "set OVN_DB_IPS of {} to the addresses of the Raft members"
@@ -41,7 +40,7 @@ class DirectFixes:
             return comparison
         for request in (repair, replace(repair, accept_stall=True)):
             plan = self._plans.build(request)
-            if isinstance(plan, Plan) and all(find_tag(check.todo, FileComparison) for check in plan.refusals):
+            if isinstance(plan, Plan) and all(isinstance(check.advice, FileComparison) for check in plan.refusals):
                 return replace(comparison, arguments=request.quoted_arguments)
         return comparison
 
@@ -51,8 +50,8 @@ class DirectFixes:
         The ``recover`` command that the finding suggests would then be refused, so replace it with the advice of that
         refusal. Keep the rest of the finding's advice, because it explains how to keep the running cluster's data.
         """
-        advice = find_tag(check.todo, CopyRecovery)
-        if advice is None or not check.hosts:
+        advice = check.advice
+        if not isinstance(advice, CopyRecovery) or not check.hosts:
             return Remedy.from_check(check)
         for node in find_affected_nodes(self._view, check):
             plan = self._plans.build(PlanRequest(ProcedureName.GUARDED, PlanVerb.RECOVER, node.name))
@@ -161,7 +160,8 @@ class DirectFixes:
                 if self._plans.is_allowed(request):
                     before = f"add {name} again, because it may have rows that the members lack: "
                     after = "; or, if you removed it on purpose, remove its label and check the status again"
-                    return Remedy(FileComparison(name, request.quoted_arguments, before, after).format())
+                    comparison = FileComparison(name, request.quoted_arguments, before, after)
+                    return Remedy(comparison.format(), kind=comparison)
         return None
 
     def _suggest_completion(self, check: Check) -> str:

@@ -5,22 +5,17 @@ from __future__ import annotations
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, health
-from harness.cluster.preflight import Check
-from harness.errors import OvnswapError
+from harness.cluster.preflight import Advice, Check
+from harness.errors import NeedsAccess, NeedsOutput, OvnswapError
 from harness.procedures.advice.candidates import (
     SPARE,
 )
-from harness.procedures.advice.remedy import Remedy
-from harness.procedures.advice_tags import (
-    Advice,
-    InlineCommand,
-    NeedsAccess,
-)
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.plan import Plan
 from harness.procedures.recover_damaged import EMPTY_SB
+from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.request import PlanRequest
 from harness.util.phrases import join_names
-from harness.util.tagged_text import find_tag, has_tag
 
 PLAN_DESCRIPTIONS = {
     "repair": "rebuild its databases from the other members",
@@ -61,24 +56,24 @@ def _describe_plan(view: ClusterView, request: PlanRequest) -> str:
 
 def drop_unverified_advice(refusal: Check) -> Check:
     """Return ``refusal`` without its advice if no plan has verified that advice."""
-    has_remedy = find_tag(refusal.todo, NeedsAccess) is not None or has_tag(refusal.todo, Advice.WAIT)
+    has_remedy = refusal.advice in (Advice.READ_FILES, Advice.WAIT)
     # Waiting does not help a pod without a node, which may exist only in the plan's forecast.
     is_unscheduled_pod = refusal.id == "PODS" and not refusal.hosts
     if (refusal.id in CHECKS_WITHOUT_REMEDY or is_unscheduled_pod) and not has_remedy:
-        return replace(refusal, todo="", commands=())
+        return refusal.with_fix("")
     return refusal
 
 
 def advise_on_error(request: PlanRequest, error: OvnswapError) -> Remedy | None:
     """Return the fix for the ``error`` that prevented planning ``request``, or None if the request does not apply."""
-    if has_tag(error.todo, Advice.CHOOSE_COPY):  # Only the operator can choose the authoritative copy.
+    if error.kind is CopyProblem.CHOICE_NEEDED:  # Only the operator can choose the authoritative copy.
         return Remedy(f"{PLAN_DESCRIPTIONS[request.verb]} (ovnswap plan {request.quoted_arguments}): {error.todo}")
-    if (needs_access := find_tag(error.todo, NeedsAccess)) is not None:
-        return Remedy(f"{error.seen}: {needs_access.recommendation}", needs_access=True)
-    if request.gone or has_tag(error.todo, Advice.NO_COPY):
+    if isinstance(error.needs, NeedsAccess):
+        return Remedy(f"{error.seen}: {error.needs.recommendation}", needs_access=True)
+    if request.gone or error.kind is CopyProblem.NONE_LEFT:
         return Remedy(f"{error.seen}: {error.todo}")
-    if (inline := find_tag(error.todo, InlineCommand)) is not None:
-        return Remedy(inline.request, (inline.command,))
+    if isinstance(error.needs, NeedsOutput):
+        return request_output((error.needs.command,), error.needs.suffix)
     return None
 
 

@@ -6,12 +6,9 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import ClusterView, Fact
 from harness.cluster.database_copy import candidate_nodes
-from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import COMPARES_FILES, Advice
+from harness.cluster.preflight import Advice, AdviceKind, Check, OutputRequest
 from harness.util.phrases import join_names
-from harness.util.tagged_text import has_tag, tag
 
-_KINDS = (Advice.ONLY_START_NODES, Advice.START_NODES_OR_ELSE)
 NO_SAFE_ACTION = "no safe action is known"
 
 
@@ -23,46 +20,10 @@ def describe_impasse(view: ClusterView) -> str:
 
 
 @dataclass(frozen=True)
-class FileComparison:
-    """Advice that suggests ``ovnswap apply`` with ``arguments``, only because it compares the files on ``node``."""
-
-    node: str
-    arguments: str
-    before: str = ""
-    after: str = ""
-
-    def format(self) -> str:
-        """Return the advice, with this object as its tag."""
-        return tag(f"{self.before}ovnswap apply {self.arguments} {COMPARES_FILES}{self.after}", self)
-
-
-@dataclass(frozen=True)
-class CopyRecovery:
-    """Advice that suggests ``command`` to rebuild the databases from the copy on a node."""
-
-    before: str
-    command: str
-    after: str = ""
-
-    def format(self) -> str:
-        """Return the advice, with this object as its tag."""
-        return tag(self.before + self.command + self.after, self)
-
-
-@dataclass(frozen=True)
-class UnreadCopies:
-    """A tag for advice about ``nodes`` that are down and may have the only copy. ``start`` says to start them."""
-
-    nodes: tuple[str, ...]
-    start: str
-
-
-@dataclass(frozen=True)
 class Remedy:
     """A suggested fix and its commands. ``text`` is empty if no fix was found.
 
-    ``kind`` is ``ONLY_START_NODES`` or ``START_NODES_OR_ELSE`` if the fix is to start the nodes that are down, and
-    ``WAIT`` if it is to check again later.
+    ``kind`` and ``kubectl_loops`` become the ``advice`` and ``kubectl_loops`` of a :class:`Check`.
     ``needs_access`` means that the fix ends with a command that needs access to the cluster, and has no alternative.
     ``starts_pod`` means that the commands bring back the pod of a member that is not running.
     ``asks_for_files`` means that the commands only read database files, on which the fix depends.
@@ -70,18 +31,21 @@ class Remedy:
 
     text: str
     commands: tuple[str, ...] = ()
-    kind: Advice | None = None
+    kind: AdviceKind | None = None
     needs_access: bool = False
     starts_pod: bool = False
     asks_for_files: bool = False
+    kubectl_loops: int = 0
 
     @classmethod
     def from_check(cls, check: Check) -> Remedy:
         """Return the fix that ``check`` itself suggests."""
-        kind = next((kind for kind in _KINDS if has_tag(check.todo, kind)), None)
-        return cls(check.todo, check.commands, kind, has_tag(check.todo, Advice.ONLY_WITH_ACCESS))
+        needs_access = check.advice is Advice.ONLY_WITH_ACCESS
+        return cls(
+            check.todo, check.commands, check.advice, needs_access=needs_access, kubectl_loops=check.kubectl_loops
+        )
 
-    def with_prefix(self, prefix: str, kind: Advice | None = None) -> Remedy:
+    def with_prefix(self, prefix: str, kind: AdviceKind | None = None) -> Remedy:
         """Return a fix of the given ``kind`` that consists of ``prefix`` followed by this fix."""
         return replace(self, text=prefix + self.text, kind=kind)
 
@@ -93,9 +57,16 @@ class Remedy:
 
     def apply_to(self, check: Check) -> Check:
         """Return ``check`` with this fix as its advice."""
-        todo = self.text
-        if self.kind is not None:
-            todo = tag(todo, self.kind)
-        if self.needs_access:
-            todo = tag(todo, Advice.ONLY_WITH_ACCESS)
-        return replace(check, todo=todo, commands=self.commands)
+        advice = self.kind
+        if advice is None and self.needs_access:
+            advice = Advice.ONLY_WITH_ACCESS
+        return replace(check, todo=self.text, commands=self.commands, advice=advice, kubectl_loops=self.kubectl_loops)
+
+
+def request_output(commands: tuple[str, ...], suffix: str = "", *, several: bool = False) -> Remedy:
+    """Return the fix that asks the operator to add the output of ``commands`` to ovnswap's input.
+
+    ``several`` selects the plural wording, and ``suffix`` is appended to the request.
+    """
+    request = OutputRequest(suffix)
+    return Remedy(request.format(several=several), commands, request)

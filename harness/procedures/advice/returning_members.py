@@ -6,12 +6,11 @@ and lets a rollout restart the next member. Advice must therefore be safe even i
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, health
 from harness.cluster.database_copy import FileInspector
-from harness.procedures.advice.remedy import Remedy
-from harness.procedures.advice_tags import request_output
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis.advice_forecast import pending_rollout_needs
 from harness.procedures.recover_errors import format_file_collection, format_node_script
 from harness.procedures.steps import PauseRollout
@@ -52,7 +51,8 @@ def ask_for_files(view: ClusterView, hosts: frozenset[str]) -> Remedy:
     nodes = [view.name_at(host) for host in sorted(hosts)]
     reason = f"a rollout would cost quorum if the database files on {join_names(nodes)} are lost"
     if view.from_input:
-        return Remedy(request_output(f", because {reason}"), (format_node_script(view, nodes),), asks_for_files=True)
+        request = request_output((format_node_script(view, nodes),), f", because {reason}")
+        return replace(request, asks_for_files=True)
     todo = (
         f"read the files first, because {reason}. These commands do not change the cluster. They use kubectl's "
         "current context, and overwrite cluster.txt"

@@ -22,9 +22,7 @@ because they only combine the view's nodes with a few verbs and options.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Advice, Check, FileComparison, UnreadCopies, UnresponsivePod
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.advice import plan_advice
 from harness.procedures.advice.candidates import (
@@ -32,16 +30,11 @@ from harness.procedures.advice.candidates import (
     find_affected_nodes,
 )
 from harness.procedures.advice.direct_fixes import DirectFixes
-from harness.procedures.advice.remedy import FileComparison, Remedy, UnreadCopies
-from harness.procedures.advice_tags import (
-    Advice,
-    UnresponsivePod,
-)
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis.conditions import stale_input
 from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
-from harness.util.tagged_text import find_tag
 
 
 class RemedySearch:
@@ -53,19 +46,20 @@ class RemedySearch:
 
     def find_remedy(self, check: Check) -> Remedy:
         """Return a fix for ``check``. Its text is empty if none is found."""
+        advice = check.advice
         # These two kinds of advice name a plan, so adjust them if that plan would be refused.
-        if (comparison := find_tag(check.todo, FileComparison)) is not None:
-            return Remedy(self._fixes.add_needed_options(comparison).format(), check.commands)
+        if isinstance(advice, FileComparison):
+            comparison = self._fixes.add_needed_options(advice)
+            return Remedy(comparison.format(), check.commands, comparison)
         if check.id == "LAST-COPY":
             return self._fixes.advise_on_last_copy(check)
-        if (copies := find_tag(check.todo, UnreadCopies)) is not None:
-            return self._fixes.advise_on_unread_copies(copies) or Remedy.from_check(check)
+        if isinstance(advice, UnreadCopies):
+            return self._fixes.advise_on_unread_copies(advice) or Remedy.from_check(check)
         if check.id == CLIENT_CANNOT_CONNECT:
             return self._fixes.correct_client(check) or Remedy.from_check(check)
         # The advice for an unresponsive server ends with a fix, which an allowed plan replaces.
-        pod = find_tag(check.todo, UnresponsivePod)
-        if pod is not None and (plan_remedy := self._search_plans(replace(check, todo=""))).text:
-            return plan_remedy.with_prefix(f"{pod.preamble} ")
+        if isinstance(advice, UnresponsivePod) and (plan_remedy := self._search_plans(check.with_todo(""))).text:
+            return plan_remedy.with_prefix(f"{advice.preamble} ")
         # A check's own advice normally suffices. An unready pod is often only a symptom, so search for its cause.
         if check.todo and check.id != "PODS":
             return Remedy.from_check(check)

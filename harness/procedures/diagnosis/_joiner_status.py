@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from harness.cluster import ClusterView, Database
-from harness.procedures.advice_tags import request_output
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis.advice_commands import query_status
 from harness.procedures.diagnosis.stray_servers import JoiningServer
 
 
-def request_joiner_status(
-    view: ClusterView, database: Database, joiner: JoiningServer
-) -> tuple[str, tuple[str, ...]] | None:
-    """Return the advice and the command that add the status of ``joiner`` to pasted input.
+def request_joiner_status(view: ClusterView, database: Database, joiner: JoiningServer) -> Remedy | None:
+    """Return the fix that adds the status of ``joiner`` to pasted input.
 
     Return None if the input has that status, or if the pod is not running and so cannot be queried.
 
@@ -22,5 +20,5 @@ def request_joiner_status(
     is_running = pod is not None and pod.phase == "Running" and not pod.reason
     if not (view.from_input and is_running and view.report(database, joiner.node) is None):
         return None
-    advice = request_output(", to check whether the server can join this cluster")
-    return advice, (query_status(view, database, joiner.node),)
+    command = query_status(view, database, joiner.node)
+    return request_output((command,), ", to check whether the server can join this cluster")

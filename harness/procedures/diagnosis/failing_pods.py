@@ -3,52 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, ClusterView, Pod
 from harness.cluster.logs.evidence import MIN_LOOP_RESTARTS, Evidence
 from harness.cluster.logs.lines import Message, Severity, Subject, without_header
-from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import Advice, OutputRequest, request_output
+from harness.cluster.preflight import Advice, Cause, Check, OutputRequest, Quote
+from harness.procedures.advice.remedy import request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._log_context import rate_evidence
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.util.phrases import join_names
 from harness.util.quoting import word
-from harness.util.tagged_text import find_tag, has_tag, tag
 
 MAX_QUOTED_LINES = 3
 """The maximum number of messages that are quoted for one pod."""
-
-UNKNOWN_CAUSE = "cause unknown"
 
 _GENERAL_FINDINGS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS")
 """The IDs of the findings which state that servers are down, but not why."""
 _MEMBERSHIP_CAUSES = ("damaged-file", "kicked-server", "not-in-node-ips", "VERSION", "second-cluster", "GHOST")
 """The finding IDs of the well-known log lines whose cause a plan can fix."""
-
-
-@dataclass(frozen=True)
-class Cause:
-    """A tag for the ``seen`` text of a check that consists of a ``problem`` and its ``cause``, or "" if unknown."""
-
-    problem: str
-    cause: str
-
-
-@dataclass(frozen=True)
-class Quote:
-    """A tag for evidence that quotes a log or Kubernetes. Reports always show such evidence.
-
-    ``key`` is the same for all quotes of one message.
-    """
-
-    key: str
-
-
-def with_cause(problem: str, cause: str) -> str:
-    """Return the description of ``problem`` and its ``cause``, which reports can print on separate lines."""
-    return tag(f"{problem}, because {cause}" if cause else f"{problem}; {UNKNOWN_CAUSE}", Cause(problem, cause))
 
 
 def find_failing_pods(view: ClusterView, hosts: Sequence[str] = ()) -> list[Pod]:
@@ -66,7 +39,7 @@ def evidence_of(view: ClusterView, pods: Sequence[Pod]) -> list[Evidence]:
     return [item for item in rate_evidence(view) if item.pod in names and item.message.subject is not Subject.OVNSWAP]
 
 
-def quote(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[str, ...]:
+def quote(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[Quote, ...]:
     """Quote the last few of each pod's most severe messages. A message that several pods share is quoted once."""
     by_pod: dict[str, list[Evidence]] = {}
     for item in evidence:
@@ -79,7 +52,7 @@ def quote(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[str, ...]:
         for item in (item for item in items if item in shown):
             _, origins = shared.setdefault(without_header(item.message.text), (item.message.text, []))
             origins.append(nodes.get(pod) or item.place)
-    return tuple(tag(f"{', '.join(origins)}: {text}", Quote(key)) for key, (text, origins) in shared.items())
+    return tuple(Quote(f"{', '.join(origins)}: {text}", key) for key, (text, origins) in shared.items())
 
 
 def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
@@ -92,8 +65,8 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
         return remedy
     pods = _find_affected_pods(view, check)
     evidence = evidence_of(view, pods)
-    remedy = replace(remedy, evidence=(*remedy.evidence, *quote(view, evidence)))
-    if check.id not in _GENERAL_FINDINGS or find_tag(check.seen, Cause) is not None:
+    remedy = remedy.with_quotes(quote(view, evidence))
+    if check.id not in _GENERAL_FINDINGS or check.cause is not None:
         return remedy
     pods = [pod for pod in pods if _has_own_problem(view, pod)]
     messages = [item.message for item in evidence_of(view, pods) if _can_explain_failure(item.message)]
@@ -103,8 +76,8 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
     is_guess = _is_guess(check, remedy, pods)
     if known:
         todo = f"fix this cause, and do not delete any database files: ovnswap explain {known[-1].finding_id}"
-        remedy = replace(remedy, seen=with_cause(check.seen, known[-1].meaning))
-        return replace(remedy, todo=todo, commands=()) if is_guess else remedy
+        remedy = remedy.with_cause(Cause(check.seen, known[-1].meaning))
+        return remedy.with_fix(todo) if is_guess else remedy
     return _explain_unknown_cause(view, check, remedy, pods, has_messages=bool(messages), is_guess=is_guess)
 
 
@@ -123,11 +96,11 @@ def _explain_unknown_cause(
     read = {log.node for log in view.logs}
     unread = [pod for pod in looping if pod.node not in read and "" not in read]
     if has_messages or (is_guess and len(unread) < len(looping)):
-        remedy = replace(remedy, seen=with_cause(check.seen, ""))
+        remedy = remedy.with_cause(Cause(check.seen, ""))
         return _advise_investigation(view, remedy, pods) if is_guess else remedy
     if unread and is_guess and view.from_input:
-        todo = request_output(", to find the cause", several=len(unread) > 1)
-        return replace(remedy, todo=todo, commands=tuple(advice_commands.log(view, str(pod.node)) for pod in unread))
+        commands = tuple(advice_commands.log(view, str(pod.node)) for pod in unread)
+        return request_output(commands, ", to find the cause", several=len(unread) > 1).apply_to(remedy)
     return remedy
 
 
@@ -150,9 +123,9 @@ def _has_own_problem(view: ClusterView, pod: Pod) -> bool:
 
 def _is_guess(check: Check, remedy: Check, pods: Sequence[Pod]) -> bool:
     """Return whether ``remedy`` suggests waiting or a plan only because no better fix is known."""
-    if find_tag(remedy.todo, OutputRequest) is not None:
+    if isinstance(remedy.advice, OutputRequest):
         return False
-    if has_tag(remedy.todo, Advice.WAIT):
+    if remedy.advice is Advice.WAIT:
         return True
     if remedy.commands:
         return False
@@ -173,4 +146,4 @@ def _advise_investigation(view: ClusterView, remedy: Check, pods: Sequence[Pod])
     describe = f"kubectl describe pod {advice_commands.kubectl_with_namespace(view)} {word(pods[0].name)}"
     read = {log.node for log in view.logs}
     logs = (advice_commands.log(view, pod.node) for pod in pods if pod.node and pod.node not in read and "" not in read)
-    return replace(remedy, todo=todo, commands=(describe, *logs))
+    return remedy.with_fix(todo, (describe, *logs))

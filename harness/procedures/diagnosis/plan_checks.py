@@ -25,13 +25,11 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
-from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
+from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check, UnresponsivePod
 from harness.cluster.running_releases import find_central_releases, find_deleting_release
 from harness.cluster.runs.symptom import CHANGE_PENDING, HealthProblem
 from harness.cluster.unqueried import find_unqueried_voters
-from harness.procedures.advice_tags import (
-    UnresponsivePod,
-)
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
@@ -39,7 +37,6 @@ from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
 from harness.procedures.diagnosis.upgrades import advise_upgrade
 from harness.util.phrases import count_noun, join_names
-from harness.util.tagged_text import tag
 
 
 def check_quorum(view: ClusterView, departing_hosts: Iterable[str]) -> list[Check]:
@@ -104,7 +101,7 @@ def _leader_refusal(view: ClusterView, database: Database, problem: HealthProble
     if problem.symptom.name == CHANGE_PENDING:
         for joiner in find_joining_servers(view, database):
             if (request := request_joiner_status(view, database, joiner)) is not None:
-                return replace(refusal, todo=request[0], commands=request[1])
+                return request.apply_to(refusal)
             if joiner.phase and is_stuck(view, database, joiner):
                 return replace(refusal, todo="")  # Without advice, the remedy search looks for a plan.
     return refusal
@@ -136,7 +133,9 @@ def _check_members_alive(view: ClusterView, database: Database, ignore: frozense
     for entry in leader[1].servers:
         host = host_of(entry.address)
         for problem in health.server_problems(view, database, entry, leader[1]) if host not in ignore else ():
-            yield _unhealthy_refusal("ALIVE", problem, (host,), database.value, manual_advice(view, database, host))
+            yield manual_advice(view, database, host).apply_to(
+                _unhealthy_refusal("ALIVE", problem, (host,), database.value)
+            )
 
 
 MAX_TERM_GAP = 10
@@ -155,8 +154,8 @@ node-monitor-grace-period).
 """
 
 
-def manual_advice(view: ClusterView, database: Database, host: str) -> str:
-    """Return manual advice for the lagging or unresponsive member at ``host``, or "" if there is none.
+def manual_advice(view: ClusterView, database: Database, host: str) -> Remedy:
+    """Return manual advice for the lagging or unresponsive member at ``host``. Its text is empty if there is none.
 
     The advice is to wait, to fix the member's connection or disk, or to restart its pod. Without manual advice, the
     caller searches for a plan that repairs or replaces the member, which is too drastic for a server that is only
@@ -165,36 +164,36 @@ def manual_advice(view: ClusterView, database: Database, host: str) -> str:
     own = (s for _, s in view.statuses(database) if not health.is_foreign(view, database, s))
     answer = next((status for status in own if host_of(status.address) == host), None)
     if answer is not None:
-        return _advise_on_lagging_member(view, database, host, answer)
+        return Remedy(_advise_on_lagging_member(view, database, host, answer))
     node = view.node_at(host)
     if node is not None and not node.ready and host in find_unqueried_voters(view, database):
-        return advise_kubelet_restart(view, node)[0]
+        return Remedy(advise_kubelet_restart(view, node)[0])
     if node is None or not node.ready or node_lists.reconcile_commands(view, (host,)):
-        return ""
+        return Remedy("")
     if any(hosts and host not in hosts for hosts in (health.member_hosts(view, db) for db in DATABASES)):
-        return ""  # A pod that is missing from one database keeps failing its health check.
+        return Remedy("")  # A pod that is missing from one database keeps failing its health check.
     if _is_fresh(view, node):
         ready = f"wait until it is Ready (kubectl get pod -n {view.namespace} -w), then check the status again"
-        return f"its pod has just been replaced: {ready}"
+        return Remedy(f"its pod has just been replaced: {ready}")
     return _advise_on_unresponsive_member(view, database, host, view.central_pod(node.name))
 
 
-def _advise_on_unresponsive_member(view: ClusterView, database: Database, host: str, pod: Pod | None) -> str:
-    """Return advice for a member that does not respond although its node is Ready, or "" if there is none."""
+def _advise_on_unresponsive_member(view: ClusterView, database: Database, host: str, pod: Pod | None) -> Remedy:
+    """Return advice for a member that does not respond although its node is Ready. Its text may be empty."""
     leader = view.leader(database)
     entries = leader[1].entry_at(host) if leader is not None else ()
     heard = min((entry.last_msg_ms for entry in entries if entry.last_msg_ms is not None), default=RESTART_GRACE_MS)
     if heard < RESTART_GRACE_MS and pod is not None and not pod.ready and pod.restarts > 2:
-        return ""  # The pod is crash-looping.
+        return Remedy("")  # The pod is crash-looping.
     if heard < RESTART_GRACE_MS:
-        return (
+        return Remedy(
             "wait a minute, then check the status again; "
             "the server stopped responding only recently and may be restarting"
         )
     runs = pod is not None and pod.phase == "Running" and not pod.reason
     reach = f"check that {view.name_at(host)} and the other members can reach each other on {firewall.ALL_PORTS}"
     preamble = f"its pod is running, so {reach}; if they can and the server is still unresponsive,"
-    return tag(f"{preamble} restart that pod", UnresponsivePod(preamble)) if runs else ""
+    return Remedy(f"{preamble} restart that pod", kind=UnresponsivePod(preamble)) if runs else Remedy("")
 
 
 def _advise_on_lagging_member(view: ClusterView, database: Database, host: str, answer: MemberStatus) -> str:

@@ -7,7 +7,6 @@ the result of the change instead. Its kubectl commands do not modify database fi
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, placement
 from harness.cluster.addresses import split_list
@@ -48,7 +47,7 @@ def advise_on_reverted_change(view: ClusterView, files: Files, findings: Sequenc
     result = [_add_commands(view, cause, change, rejoined)]
     for check in others:
         is_consequence = check.id in _CONSEQUENCES
-        result.append(replace(check, todo=f"fix {OLD_CONFIGURATION} first", commands=()) if is_consequence else check)
+        result.append(check.with_fix(f"fix {OLD_CONFIGURATION} first") if is_consequence else check)
     return result
 
 
@@ -62,7 +61,7 @@ def _add_commands(view: ClusterView, cause: Check, change: RevertedChange, rejoi
     todo = f"{cause.todo}, and keep it from running for now. Then run these commands, and check the status again"
     # Unread files only cause a warning. A request for them would lead to a cluster file, which has no run records, so
     # its advice would make the removed node a member again.
-    return replace(cause, todo=todo + describe_stall(view, steps), commands=tuple(commands))
+    return cause.with_fix(todo + describe_stall(view, steps), tuple(commands))
 
 
 def _has_quorum(view: ClusterView, change: RevertedChange) -> bool:

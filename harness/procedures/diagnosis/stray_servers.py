@@ -22,13 +22,13 @@ from harness.cluster import (
     health,
 )
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.preflight import Advice
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures.advice_tags import Advice
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis import advice_commands, unread_copies
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact
 from harness.util.quoting import word
-from harness.util.tagged_text import tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +123,7 @@ def is_partitioned(joiner: JoiningServer) -> bool:
     )
 
 
-def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningServer) -> tuple[str, tuple[str, ...]]:
+def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningServer) -> Remedy:
     """Return the advice for a joining server that cannot reach any member, and commands that diagnose the cause."""
     pair = view.leader(database)
     running = sorted(health.running_hosts(view, database))
@@ -137,7 +137,7 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
         advice_commands.in_pod(view, joiner.node, opened),
         advice_commands.server_log_command(view, database, joiner.node),
     )
-    return tag(todo, Advice.OPEN_PORTS), commands
+    return Remedy(todo, commands, Advice.OPEN_PORTS)
 
 
 def is_stuck(view: ClusterView, database: Database, joiner: JoiningServer) -> bool:

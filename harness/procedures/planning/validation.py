@@ -6,9 +6,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
-from harness.cluster.preflight import REFUSED, WARN, Check
+from harness.cluster.preflight import REFUSED, WARN, Advice, Check
 from harness.procedures import diagnosis
-from harness.procedures.advice_tags import Advice
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import (
     client_ports,
@@ -27,7 +26,6 @@ from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.steps import ClearFiles, ForgetNode, KeepPodForLast, Label, Unlabel
 from harness.util.quoting import word
-from harness.util.tagged_text import has_tag
 
 MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
 """Check IDs.
@@ -110,7 +108,7 @@ def _check_joining_node(view: ClusterView, plan: Plan, new: Target, files: Files
     checks = [*tls.tls_switched.detect(view), *check_leader_lookup(view, (new.address,))]
     # The pod of a server that cannot join is Ready, so the order of steps would treat it as a member.
     joins = (check for check in non_members.detect_pending_addition.detect(view) if check.hosts == (new.address,))
-    checks += [check for check in joins if has_tag(check.todo, Advice.OPEN_PORTS)]
+    checks += [check for check in joins if check.advice is Advice.OPEN_PORTS]
     node = view.node(new.node)
     if node and any(isinstance(step, ClearFiles) and step.node == node.name for step in plan.steps):
         checks += check_readable(view, files or {}, node)

@@ -11,7 +11,12 @@ from harness.cluster.file_reading import database_for_file, is_standalone
 from harness.errors import BadInput
 from harness.procedures import recover_damaged
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import explain_missing_copy, explain_uninspected_files, recommend_apply
+from harness.procedures.recover_errors import (
+    explain_missing_copy,
+    explain_uninspected_files,
+    needs_access_error,
+    recommend_apply,
+)
 from harness.procedures.recovery.decisions import (
     CopySelection,
     CreateEmptySb,
@@ -110,11 +115,12 @@ def _find_chosen_file(facts: RecoveryFacts) -> DatabaseCopy:
     if source := next((copy for copy in renamed if copy.name == choice.file and copy.members), None):
         return source
     _reject_standalone_file(facts)
+    seen = f"{choice.argument} is not a readable copy that was set aside"
     if renamed:
-        todo = f"choose one of the copies on {choice.node}: {', '.join(copy.name for copy in renamed)}"
-    else:
-        todo = recommend_apply(facts.arguments, before="ovnswap status -v lists the copies; ")
-    raise BadInput(f"{choice.argument} is not a readable copy that was set aside", todo=todo)
+        names = ", ".join(copy.name for copy in renamed)
+        raise BadInput(seen, todo=f"choose one of the copies on {choice.node}: {names}")
+    recommendation = f"ovnswap status -v lists the copies; {recommend_apply(facts.arguments)}"
+    raise needs_access_error(seen, recommendation=recommendation)
 
 
 def _reject_standalone_file(facts: RecoveryFacts) -> None:

@@ -6,12 +6,11 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberSta
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import candidate_nodes
 from harness.cluster.ovs_restart.deferred_lists import omit_deferrable
-from harness.errors import BadInput, NothingToDo
+from harness.errors import NeedsOutput, NothingToDo
 from harness.procedures import recover_leftovers, steps
-from harness.procedures.advice_tags import InlineCommand, request_output
 from harness.procedures.membership import find_restartable_pods
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import explain_uninspected_files
+from harness.procedures.recover_errors import explain_uninspected_files, needs_output_error
 from harness.procedures.recovery.decisions import (
     CleanUp,
     Joins,
@@ -25,7 +24,6 @@ from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_hos
 from harness.procedures.recovery.refusals import refuse_unread
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
-from harness.util.tagged_text import tag
 
 
 def decide_with_leaders(facts: RecoveryFacts, ahead: CopiesAhead) -> Rejoin | Reconcile | CleanUp | Refuse:
@@ -224,11 +222,10 @@ def _require_statuses(facts: RecoveryFacts, nodes: list[Node]) -> None:
         outside = [node for node in nodes if node.address not in health.member_hosts(view, database)]
         names = [node.name for node in outside if view.central_pod(node.name) and not view.report(database, node.name)]
         if names:
-            request, command = request_output(), query_all_statuses(database, view.namespace)
-            raise BadInput(
+            raise needs_output_error(
                 f"the input has no {database} status from {join_names(names)}",
                 why="a server that is waiting for the lost cluster must rejoin, and only its status shows that",
-                todo=tag(f"{request}: {command}", InlineCommand(request, command)),
+                request=NeedsOutput(query_all_statuses(database, view.namespace)),
             )
 
 

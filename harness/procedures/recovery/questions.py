@@ -5,16 +5,15 @@ from __future__ import annotations
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, health
 from harness.cluster.database_copy import describe_copies, is_foreign, is_serving, keep_leader_options, rank_copies
 from harness.errors import BadInput
-from harness.procedures.advice_tags import Advice
+from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.recovery.facts import CopiesAhead
 from harness.util.phrases import join_names
 from harness.util.quoting import word
-from harness.util.tagged_text import tag
 
 
 def copy_choice_error(problem: str, *, remediation: str, reason: str = "") -> BadInput:
     """Return an error that the operator resolves by selecting a copy with ``--copy``."""
-    return BadInput(problem, why=reason, todo=tag(remediation, Advice.CHOOSE_COPY))
+    return BadInput(problem, why=reason, todo=remediation, kind=CopyProblem.CHOICE_NEEDED)
 
 
 def reject_foreign_copy(view: ClusterView, chosen: list[DatabaseCopy]) -> None:

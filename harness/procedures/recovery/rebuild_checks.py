@@ -8,18 +8,17 @@ from harness.cluster import ClusterView, Database, Fact, Node, health
 from harness.cluster.addresses import host_of
 from harness.cluster.database_copy import FIRST_ENTRIES, describe_copies, was_replaced
 from harness.cluster.file_problem import FileState
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.procedures import recover_split
-from harness.procedures.advice_tags import Advice, NeedsAccess
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.recover_errors import recommend_apply, request_node_files
+from harness.procedures.recover_errors import format_output_request, recommend_apply, request_node_files
 from harness.procedures.recovery.decisions import NewCluster
 from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.plan_parts import check_installation
 from harness.util.durations import format_milliseconds
 from harness.util.phrases import join_names
-from harness.util.tagged_text import tag
 
 
 def check_rebuild(facts: RecoveryFacts, cluster: NewCluster, inspected: Collection[str] = ()) -> list[Check]:
@@ -45,28 +44,29 @@ def _refuse_unreachable_members(facts: RecoveryFacts, cluster: NewCluster, inspe
     seen = f"{join_names(names)} may return with {'its' if len(names) == 1 else 'their'} data"
     why = "a member that returns with its disk can restore quorum without data loss"
     unread_hosts = [host for host in hosts if not (is_host_ready(view, host) and view.name_at(host) in inspected)]
-    todo = _advise_on_unreachable_members(facts, cluster.losses, names, unread_hosts)
-    return Check("AWAY", REFUSED, seen, why, todo, hosts=hosts)
+    remedy = _advise_on_unreachable_members(facts, cluster.losses, names, unread_hosts)
+    return remedy.apply_to(Check("AWAY", REFUSED, seen, why, hosts=hosts))
 
 
 def _advise_on_unreachable_members(
     facts: RecoveryFacts, losses: list[DatabaseLoss], names: list[str], unread_hosts: list[str]
-) -> str:
+) -> Remedy:
     """Return the advice to wait for the members ``names``, to start them, or to read the files on ``unread_hosts``."""
     view, arguments = facts.view, facts.arguments
     command = f"ovnswap plan {arguments} " + " ".join(f"--gone {name}" for name in names)
     if all(_is_rejoining(view, losses, host) for host in unread_hosts):  # Reading their files would add nothing.
         wait = f"wait a minute for {join_names(names)} to rejoin, then check again"
-        return tag(f"{wait}; if the problem persists: {command}", Advice.WAIT)
+        return Remedy(f"{wait}; if the problem persists: {command}", kind=Advice.WAIT)
     if_gone = f"if {'it is' if len(names) == 1 else 'they are'} permanently lost: {command}"
     ready = [view.name_at(host) for host in unread_hosts if is_host_ready(view, host)]
     if not ready or not view.knows(Fact.NODES):
-        return tag(f"start {join_names(names)} again; {if_gone}", Advice.START_NODES_OR_ELSE)
+        return Remedy(f"start {join_names(names)} again; {if_gone}", kind=Advice.START_NODES_OR_ELSE)
     unread = f"the database files on {join_names(ready)} have not been inspected: "
     if view.from_input:
-        request = request_node_files(view, ready, arguments)
-        return tag(f"{unread}{request}; or, {if_gone}", NeedsAccess(request))
-    return recommend_apply(arguments, before=unread, after=f"; or, {if_gone}")
+        request = format_output_request(request_node_files(view, ready, arguments))
+    else:
+        request = recommend_apply(arguments)
+    return Remedy(f"{unread}{request}; or, {if_gone}", kind=Advice.READ_FILES)
 
 
 def _is_rejoining(view: ClusterView, losses: list[DatabaseLoss], host: str) -> bool:

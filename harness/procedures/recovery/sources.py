@@ -5,7 +5,12 @@ from __future__ import annotations
 from harness.cluster import DATABASES, ClusterView, Node
 from harness.errors import BadInput
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import explain_uninspected_files, format_container_command, recommend_apply
+from harness.procedures.recover_errors import (
+    explain_uninspected_files,
+    format_container_command,
+    needs_access_error,
+    recommend_apply,
+)
 from harness.procedures.recovery.facts import RecoveryFacts, format_request, is_uninspected
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.questions import copy_choice_error
@@ -84,9 +89,10 @@ def report_unknown_terms(view: ClusterView, loss: DatabaseLoss, arguments: str) 
         "highest index. "
     )
     alternative += f"Pass that node as --copy NODE: {'; '.join(lines)}"
-    return BadInput(
+    return needs_access_error(
         f"{loss.database}: cannot determine whether {names} has the most recent copy",
         why="cluster/status does not show the term of the last entry, and a longer log from an older term can lack "
         "newer writes",
-        todo=recommend_apply(arguments, after=alternative),
+        recommendation=recommend_apply(arguments),
+        alternative=alternative,
     )

@@ -10,13 +10,12 @@ from types import SimpleNamespace
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles
-from harness.cluster.preflight import OK, REFUSED, Check
+from harness.cluster.preflight import OK, REFUSED, Advice, Check, CopyRecovery, FileComparison, UnresponsivePod
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
 from harness.procedures.advice.candidates import CandidatePlans
-from harness.procedures.advice.remedy import CopyRecovery, FileComparison, Remedy
+from harness.procedures.advice.remedy import Remedy
 from harness.procedures.advice.search import RemedySearch
-from harness.procedures.advice_tags import Advice, UnresponsivePod
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, check_reserved_label
@@ -25,7 +24,6 @@ from harness.procedures.recovery.sources import report_unknown_terms
 from harness.procedures.remedies import WAIT_ADVICE, RemedyFinder, _prefer_requested_command
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.request import PlanRequest
-from harness.util.tagged_text import tag
 from tests.support.messages import mentions
 from tests.support.views import A, B, C, D, E, healthy
 
@@ -214,15 +212,16 @@ def test_restore_requires_only_its_own_database_healthy_and_reports_backup_age(l
 
 # -- remedies ----------------------------------------------------------------------------------------------------------
 
-PUT_BACK = CopyRecovery("", f"ovnswap plan recover --copy {A}", ". Or give it up").format()
-RUNNING_POD_ADVICE = tag("if its pod is running, restart it", UnresponsivePod("if its pod is running,"))
+PUT_BACK = CopyRecovery("", f"ovnswap plan recover --copy {A}", ". Or give it up")
+RUNNING_POD_ADVICE = Remedy("if its pod is running, restart it", kind=UnresponsivePod("if its pod is running,"))
 
 
 @pytest.mark.parametrize(
     ("verb", "node", "expected"), [("add", A, f"add {A}"), ("add", B, f"repair {A}"), ("remove", A, f"repair {A}")]
 )
 def test_file_comparison_uses_requested_command_if_it_reads_same_files(verb, node, expected):
-    check = Check("LAST-COPY", REFUSED, "", todo=FileComparison(A, f"repair {A}").format())
+    comparison = FileComparison(A, f"repair {A}")
+    check = Check("LAST-COPY", REFUSED, "", todo=comparison.format(), advice=comparison)
     assert f"ovnswap apply {expected} " in _prefer_requested_command(check, PlanRequest("guarded", verb, node)).todo
 
 
@@ -237,10 +236,10 @@ def with_changed_addresses():
     ("cluster", "check", "expected"),
     [
         (healthy(3), Check("ALIVE", REFUSED, "", hosts=(AT[B],)), WAIT_ADVICE),
-        (healthy(3), Check("ALIVE", REFUSED, "", todo=RUNNING_POD_ADVICE, hosts=(AT[B],)), RUNNING_POD_ADVICE),
+        (healthy(3), RUNNING_POD_ADVICE.apply_to(Check("ALIVE", REFUSED, "", hosts=(AT[B],))), RUNNING_POD_ADVICE.text),
         (
             healthy(3).kill(B).kill(C),
-            Check("LAST-COPY", REFUSED, "", todo=PUT_BACK, hosts=(AT[A],)),
+            Check("LAST-COPY", REFUSED, "", todo=PUT_BACK.format(), hosts=(AT[A],), advice=PUT_BACK),
             f"start {B} and {C} again",
         ),
         (
@@ -267,6 +266,6 @@ def test_advice_search_tries_all_plan_options_and_keeps_advice_to_start_dead_nod
     finder, plans = RemedyFinder(view, no_files), CandidatePlans(view, no_files)
     check = Check("ALIVE", REFUSED, "", hosts=(AT[C],))
     assert len({(item.accept_stall, item.mend) for item in plans.list_requests(check, set())}) == 4
-    with_advice = replace(check, todo=tag(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE))
+    with_advice = check.with_todo(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE)
     monkeypatch.setattr(RemedySearch, "_search_plans", lambda *_: Remedy.from_check(with_advice))
     assert finder.add_remedy(check) == with_advice

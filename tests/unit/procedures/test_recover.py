@@ -15,15 +15,14 @@ from harness.cluster import DATABASES, Database, DatabaseCopy, Fact, NodeFiles, 
 from harness.cluster.database_copy import read_log
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, NothingToDo, Refused
-from harness.procedures.advice_tags import Advice, InlineCommand
+from harness.errors import BadInput, NeedsOutput, NothingToDo, Refused
 from harness.procedures.recover import recover
+from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup, FoundCluster, SetOldAside
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner.runner import run
 from harness.tape import Tape
-from harness.util.tagged_text import find_tag, has_tag
 from tests.support import step_lookup
 from tests.support.cli import SIM, apply_without_loss, error_of, ovnswap
 from tests.support.messages import labeled, mentions, numbers_in
@@ -201,7 +200,7 @@ def test_recover_error_suggests_copies_left_by_earlier_recovery():
     with pytest.raises(BadInput, match=r"\bnb\b.*\bsb\b") as raised:
         recover(view, (), "", lambda node: NodeFiles(node, ()))
     assert "plan restore" in raised.value.todo
-    assert has_tag(raised.value.todo, Advice.NO_COPY)
+    assert raised.value.kind is CopyProblem.NONE_LEFT
     with pytest.raises(BadInput) as raised:
         recover(replace(view, pods=()), (), "", lambda _node: None)
     assert mentions(raised.value.seen, A, B, C)
@@ -247,8 +246,8 @@ def test_recover_error_suggests_command_for_status_missing_from_input():
     assert mentions(raised.value.seen, "sb", A)
     command = f"kubectl exec -n kube-system {view.pods_of('ovn-central')[0].name} -c ovn-central -- ovn-appctl"
     assert f"until {command} -t /var/run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound" in raised.value.todo
-    inline = find_tag(raised.value.todo, InlineCommand)
-    assert inline is not None
+    inline = raised.value.needs
+    assert isinstance(inline, NeedsOutput)
     assert inline.command.startswith(f"until {command}")
 
 
@@ -296,7 +295,7 @@ def test_recover_does_not_choose_between_leaderless_clusters_by_size():
         recover(view, (C,), "", read_files)
     assert re.search(rf"{A}:.*26b3, 3 members.* 9; {B}:.*bd9c, 2 members.* 9", raised.value.why)
     assert f"--copy {B} for cluster" in raised.value.todo
-    assert has_tag(raised.value.todo, Advice.CHOOSE_COPY)
+    assert raised.value.kind is CopyProblem.CHOICE_NEEDED
 
 
 def test_recover_rejects_unknown_node_in_gone_option():

@@ -9,11 +9,10 @@ import pytest
 from harness.cluster import DATABASES, Database, DatabaseCopy, NodeFiles
 from harness.errors import BadInput
 from harness.procedures import steps
-from harness.procedures.advice_tags import Advice
 from harness.procedures.recover import recover
+from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.recovery import decide, decide_rebuild, losses
 from harness.procedures.recovery.facts import gather_facts
-from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.views import healthy
 
@@ -58,7 +57,7 @@ def test_rebuild_names_kept_copy_and_discarded_copy_of_each_database(outage):
 def test_recover_fails_if_decision_discards_newer_copy_of_same_cluster(outage):
     with pytest.raises(BadInput) as raised:
         recover(outage, GONE, "", {A: files_on(A, 7), B: files_on(B, 9)}.get)
-    assert has_tag(raised.value.todo, Advice.CHOOSE_COPY)
+    assert raised.value.kind is CopyProblem.CHOICE_NEEDED
     assert mentions(raised.value.todo, f"--copy {B}")
 
 
@@ -106,5 +105,5 @@ def test_choosing_nb_file_does_not_discard_sb_copies_that_are_ahead_of_sb_leader
     with pytest.raises(BadInput) as raised:
         recover(view, (), f"{B}/{Database.NB.file}", files.get)
     assert mentions(raised.value.seen, "sb")
-    assert has_tag(raised.value.todo, Advice.CHOOSE_COPY)
+    assert raised.value.kind is CopyProblem.CHOICE_NEEDED
     assert recover(view, (), B, files.get).target.node == B

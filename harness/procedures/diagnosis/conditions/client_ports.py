@@ -7,10 +7,8 @@ from collections.abc import Iterator
 from harness.cluster import ClusterView
 from harness.cluster.client_ports import problems
 from harness.cluster.client_ports.probes import PortState
-from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import Advice
+from harness.cluster.preflight import Advice, Check
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.util.tagged_text import tag
 
 
 @condition("client-port-blocked")
@@ -23,7 +21,7 @@ def detect_blocked_port(view: ClusterView, files: Files) -> Iterator[Check]:
         )
         todo = f"{problem.todo}, then {'run collect.sh' if view.from_input else 'check the status'} again"
         yield Observation(
-            problem.seen, problem.why, tag(todo, Advice.OPEN_PORTS), evidence=evidence, hosts=(problem.host,)
+            problem.seen, problem.why, todo, evidence=evidence, hosts=(problem.host,), advice=Advice.OPEN_PORTS
         )
 
 

@@ -10,24 +10,19 @@ from harness.cluster.logs.acceptance import RECENT_ERROR, Acceptance, is_specifi
 from harness.cluster.logs.certificates import CHAIN_COMMAND, DATE_COMMAND, MIN_VALID_SECONDS
 from harness.cluster.logs.evidence import RECENT_SECONDS, ChainCheck, Evidence
 from harness.cluster.logs.lines import CERTIFICATE_EXPIRED, Severity, Subject, without_header
-from harness.cluster.preflight import WARN, Check
-from harness.procedures.advice_tags import request_output
+from harness.cluster.preflight import WARN, Cause, Check, OutputRequest, Quote
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis._log_context import rate_evidence
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
 from harness.procedures.diagnosis.failing_pods import (
     MAX_QUOTED_LINES,
-    Cause,
-    Quote,
     evidence_of,
     find_failing_pods,
     quote,
-    with_cause,
 )
 from harness.util.durations import format_milliseconds
 from harness.util.phrases import count_noun
-from harness.util.tagged_text import tag
 
 POSSIBLE_ERROR, CERTIFICATE_UNKNOWN, LOGS_NOT_READ = "possible-error", "certificate-unknown", "logs-not-read"
 
@@ -57,8 +52,8 @@ def _find_blocking_errors(view: ClusterView) -> list[Evidence]:
     return errors if errors and not health.all_problems(view) else []
 
 
-def _describe(view: ClusterView, items: Sequence[Evidence]) -> str:
-    """Return a sentence about the most severe of ``items``, with its origin, its age and any known meaning."""
+def _report(view: ClusterView, items: Sequence[Evidence], why: str, todo: str) -> Check:
+    """Return a finding that quotes ``items``, and gives the origin, age and known meaning of the most severe one."""
     item = max(reversed(items), key=lambda item: (item.message.severity, bool(item.message.meaning), item.is_recent))
     node = next((pod.node for pod in view.pods_of(CENTRAL) if pod.name == item.pod), None)
     kind = "an error" if item.message.severity is Severity.ERROR else "an abnormal message"
@@ -70,7 +65,8 @@ def _describe(view: ClusterView, items: Sequence[Evidence]) -> str:
     # An error of apply consists of this sentence alone, so it must include the message.
     meaning = f"; {item.message.meaning}" if item.message.meaning else ""
     sentence = f"{problem}: {without_header(item.message.text).strip()}{meaning}"
-    return tag(sentence, Cause(problem, item.message.meaning))
+    finding = Observation(sentence, why, todo, cause=Cause(problem, item.message.meaning))
+    return finding.with_quotes(quote(view, items))
 
 
 def _advise(items: Sequence[Evidence], then: str) -> str:
@@ -97,11 +93,9 @@ def detect_recent_error(view: ClusterView, files: Files) -> Iterator[Check]:
         todo = _advise(
             items, f"the error stops blocking changes {RECENT_SECONDS / 60:.0f} minutes after it last occurs"
         )
-        yield Observation(
-            _describe(view, items),
-            "a change restarts pods, and a server with a fault may not start or reconnect",
-            todo + _offer_acceptance(items),
-            evidence=quote(view, items),
+        why = "a change restarts pods, and a server with a fault may not start or reconnect"
+        yield replace(
+            _report(view, items, why, todo + _offer_acceptance(items)),
             hosts=tuple(pod.address for pod in view.pods_of(CENTRAL) if pod.name == name and pod.address),
             forbids_all=any(item.message.finding_id in _SHARED_CAUSES or item.message.peer for item in items),
         )
@@ -116,12 +110,7 @@ def detect_possible_error(view: ClusterView, files: Files) -> Iterator[Check]:
         todo = _advise(items, "if the message is harmless or old, you can proceed")
         if view.from_input and any(item.age is None for item in items):
             todo += "; to show its age, add the output of date -u to the input, and use kubectl logs --timestamps"
-        yield Observation(
-            _describe(view, items),
-            "if the fault still exists, a restarted server may not start or reconnect",
-            todo,
-            evidence=quote(view, items),
-        )
+        yield _report(view, items, "if the fault still exists, a restarted server may not start or reconnect", todo)
 
 
 @condition(LOGS_NOT_READ, blocks_plans=False)
@@ -144,10 +133,10 @@ def _print_expiry_commands(view: ClusterView) -> tuple[str, ...]:
     )
 
 
-def _quote_chains(chains: Sequence[ChainCheck]) -> tuple[str, ...]:
+def _quote_chains(chains: Sequence[ChainCheck]) -> tuple[Quote, ...]:
     """Quote each distinct error of ``openssl verify`` once."""
     places = {chain.error: chain.place for chain in reversed(chains)}
-    return tuple(tag(f"{place}: openssl verify: {error}", Quote(error)) for error, place in places.items())
+    return tuple(Quote(f"{place}: openssl verify: {error}", error) for error, place in places.items())
 
 
 @condition("certificate-invalid", suppressed_ids=("tls-rotation",))
@@ -163,9 +152,8 @@ def detect_invalid_certificate(view: ClusterView, files: Files) -> Iterator[Chec
             "put a certificate and the CA that signed it in the Secret kube-ovn-tls, and wait two minutes; "
             "until then, do not restart any pod. To check the chain:",
             _print_expiry_commands(view),
-            _quote_chains(invalid),
             forbids_all=True,
-        )
+        ).with_quotes(_quote_chains(invalid))
     elif len(bundles) > 1:
         yield Observation(
             f"the {CENTRAL} pods have different CA bundles",
@@ -205,16 +193,17 @@ def detect_expired_certificate(view: ClusterView, files: Files) -> Iterator[Chec
     cause = f"a TLS certificate {'has expired' if has_expired else 'expires within an hour'}"
     problem = _describe_outage(view) if has_expired else ""
     dates = {item.not_after: item.place for item in reversed(expiring)}
-    quotes = [tag(f"{place}: valid until {date}", Quote(date)) for date, place in dates.items()]
+    quotes = [Quote(f"{place}: valid until {date}", date) for date, place in dates.items()]
+    expiry = Cause(problem or "a restarted server could not reconnect", cause)
     yield Observation(
-        with_cause(problem or "a restarted server could not reconnect", cause),
+        expiry.format(),
         "open connections survive the expiry, but new ones fail, so each pod restart disconnects another member",
         "renew the certificates in the Secret kube-ovn-tls; until then, do not restart any pod or delete any "
         "database files. To check the expiry date and the chain:",
         _print_expiry_commands(view),
-        (*(quotes or _quote_chains(chains)), *quote(view, logged)),
         forbids_all=True,
-    )
+        cause=expiry,
+    ).with_quotes((*(quotes or _quote_chains(chains)), *quote(view, logged)))
 
 
 def detect_plan_warnings(view: ClusterView, blocking: Collection[Check]) -> list[Check]:
@@ -227,14 +216,16 @@ def detect_plan_warnings(view: ClusterView, blocking: Collection[Check]) -> list
     uses_tls = any(status.address.startswith("ssl:") for db in DATABASES for _, status in view.statuses(db))
     is_reported = any(check.id == CERTIFICATE_EXPIRED for check in blocking)
     if (uses_tls or is_tls_enabled(view)) and not (view.certificates or view.chains) and not is_reported:
+        request = OutputRequest() if view.from_input else None
         warnings.append(
             Check(
                 CERTIFICATE_UNKNOWN,
                 WARN,
                 "the expiry dates of the TLS certificates are unknown",
                 "if a certificate has expired, a restarted server cannot reconnect",
-                request_output(several=True) if view.from_input else "check the dates before you start",
+                request.format(several=True) if request is not None else "check the dates before you start",
                 _print_expiry_commands(view),
+                advice=request,
             )
         )
     return warnings

@@ -8,18 +8,15 @@ from enum import Enum
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, MemberStatus, Pod, Report, firewall, health
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Cause, Check
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.transfer_risk import can_end_stall, is_transfer_safe
-from harness.procedures.advice_tags import (
-    request_output,
-)
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands, plan_checks
 from harness.procedures.diagnosis.advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.conditions.outage import OutageCause, describe_outage, find_outage_cause
 from harness.procedures.diagnosis.conditions.plan_blockers import refusals_with_id
-from harness.procedures.diagnosis.failing_pods import with_cause
 from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
@@ -187,45 +184,39 @@ def detect_unresponsive_database(view: ClusterView, files: Files) -> Iterator[Ch
         return
     reports = [report for report in view.reports if report.database in unresponsive]
     cause = find_outage_cause(view, files, unresponsive)
-    seen, todo, commands = _describe_missing_responses(view, unresponsive, reports, cause)
-    yield Observation(
-        seen,
-        "if all servers are down, their files are the only copies of the data, so do not delete them",
-        todo,
-        commands,
-        (*cause.evidence, *(f"{report.database} server on {report.node}: {report.error}" for report in reports))
-        or (seen,),
+    finding = _report_missing_responses(view, unresponsive, reports, cause)
+    errors = (f"{report.database} server on {report.node}: {report.error}" for report in reports)
+    yield replace(
+        finding,
+        why="if all servers are down, their files are the only copies of the data, so do not delete them",
+        evidence=(*cause.evidence, *errors) or (finding.seen,),
         databases=tuple(database.value for database in unresponsive),
     )
 
 
-def _describe_missing_responses(
+def _report_missing_responses(
     view: ClusterView, unresponsive: Sequence[Database], reports: Sequence[Report], cause: OutageCause
-) -> tuple[str, str, tuple[str, ...]]:
-    """Return the problem, the suggested fix and its commands for the ``unresponsive`` databases."""
+) -> Check:
+    """Return a finding that has only the problem and the suggested fix for the ``unresponsive`` databases."""
     names, down = " or ".join(map(str, unresponsive)), describe_outage(unresponsive)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node is not None]
     nodes = list(dict.fromkeys(report.node for report in reports))
     others = [pod.node for pod in pods if pod.node not in nodes]
-    todo, commands = cause.remediation, cause.commands
+    outage = cause.remedy.apply_to(Observation(down))
     if not pods:
-        seen = with_cause(down, f"no {CENTRAL} pod is running on any node")
-    elif cause.description and not any(pod.ready for pod in pods):
-        seen = with_cause(down, cause.description)
-    elif others and view.unknown:
+        return outage.with_cause(Cause(down, f"no {CENTRAL} pod is running on any node"))
+    if cause.description and not any(pod.ready for pod in pods):
+        return outage.with_cause(Cause(down, cause.description))
+    if others and view.unknown:
         seen = (
             f"no {names} server responds on {join_names(nodes) or 'the queried nodes'}, "
             f"and the input has no status for {join_names(map(str, others))}"
         )
-        todo, commands = (
-            request_output(),
-            tuple(query_all_statuses(database, view.namespace) for database in unresponsive),
-        )
-    else:
-        seen = f"no {names} server responds on {join_names(nodes) or 'any node'}"
-        seen = seen if others and view.from_input else f"{down}: {seen}"
-        seen = _add_pod_status(seen, pods)
-    return seen, todo, commands
+        commands = tuple(query_all_statuses(database, view.namespace) for database in unresponsive)
+        return request_output(commands).apply_to(Observation(seen))
+    seen = f"no {names} server responds on {join_names(nodes) or 'any node'}"
+    seen = seen if others and view.from_input else f"{down}: {seen}"
+    return replace(outage, seen=_add_pod_status(seen, pods))
 
 
 def _add_pod_status(problem: str, pods: Sequence[Pod]) -> str:
@@ -268,19 +259,13 @@ def detect_unqueried_leader(view: ClusterView, files: Files) -> Iterator[Check]:
         else:
             seen = f"the {database} leader is unknown to {name}, and the status of {names} is missing"
             evidence = f"{database} status of {name}: Leader: unknown"
-        todo, commands = "", tuple[str, ...]()
+        remedy = Remedy("")
         if leader is not None and leader.node is not None and not leader.node.ready:
-            todo, commands = advise_kubelet_restart(view, leader.node)  # The query would fail.
+            remedy = Remedy(*advise_kubelet_restart(view, leader.node))  # The query would fail.
         elif view.unknown:  # With cluster access, ovnswap has already queried the other servers.
-            todo, commands = request_output(), (command,)
-        yield Observation(
-            seen,
-            "only the leader reports which members are caught up and whether a membership change is pending",
-            todo,
-            commands,
-            (evidence,),
-            databases=(database.value,),
-        )
+            remedy = request_output((command,))
+        why = "only the leader reports which members are caught up and whether a membership change is pending"
+        yield remedy.apply_to(Observation(seen, why, evidence=(evidence,), databases=(database.value,)))
 
 
 @condition("leader-alone", suppressed_ids=("LEADER", "ALIVE"))
@@ -354,16 +339,18 @@ def detect_no_leader(view: ClusterView, files: Files) -> Iterator[Check]:
                 "if there is still no leader, check that the members are running and can reach each other on "
                 f"{firewall.ALL_PORTS}"
             )
-            todo = f"wait ten seconds for an election, then check the status again; {stays}" if elects else check.todo
+            wait = f"wait ten seconds for an election, then check the status again; {stays}"
+            finding = check.with_todo(wait) if elects else check
             evidence = tuple(
                 f"{database} status of {node}: Role: {status.role}, Leader: {status.leader}, Term: {status.term}"
                 for node, status in view.statuses(database)
                 if not health.is_foreign(view, database, status)
             )
             statuses = [status for _, status in view.statuses(database)]
-            is_down = statuses and all(map(health.is_joining, statuses))
-            seen = with_cause(describe_outage([database]), "every responding server is still waiting to join")
-            yield replace(check, seen=seen if is_down else check.seen, todo=todo, evidence=evidence)
+            if statuses and all(map(health.is_joining, statuses)):
+                cause = Cause(describe_outage([database]), "every responding server is still waiting to join")
+                finding = finding.with_cause(cause)
+            yield replace(finding, evidence=evidence)
 
 
 def _is_explained(view: ClusterView, database: Database) -> bool:

@@ -18,13 +18,9 @@ from harness.cluster.database_copy import (
     keep_leader_options,
     recover_from,
 )
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Advice, Check, CopyRecovery, FileComparison, UnreadCopies
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures.advice.remedy import CopyRecovery, FileComparison, UnreadCopies
-from harness.procedures.advice_tags import (
-    Advice,
-    request_output,
-)
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands, stray_servers, unread_copies
 from harness.procedures.diagnosis._joiner_status import request_joiner_status
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -40,7 +36,6 @@ from harness.procedures.recover_errors import format_node_script
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import word
-from harness.util.tagged_text import tag
 
 _SECOND_CLUSTER_SYMPTOMS = ("LEADER", "ALIVE", "GHOST", "PODS", "HALFWAY", "DRIFT", "label")
 """The general findings that a second cluster causes."""
@@ -137,6 +132,7 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
         tuple(holder.address for holder in view.nodes if holder.name == node),
         tuple(database.value for database in databases),
         forbids_all=True,
+        advice=advice,
     )
 
 
@@ -258,25 +254,26 @@ def _possible_second_cluster_finding(view: ClusterView, database: Database, file
     inside = list(dict.fromkeys(view.name_at(host) for host in hosts))
     outside = [node.name for node in stray_servers.find_possible_holders(view, database, files)]
     authority = health.authoritative_status(view, database)
-    todo, commands = _advise_on_possible_second_cluster(view, database, files, inside, outside)
+    remedy = _advise_on_possible_second_cluster(view, database, files, inside, outside)
     return Observation(
         f"the responding {database} cluster may be a new one without your data: it consists of {join_names(inside)}, "
         f"while {join_names(outside)} may have the only copy",
         "a server that loses its disk and cannot reach the other members can bootstrap a new cluster",
-        todo,
-        commands,
+        remedy.text,
+        remedy.commands,
         (f"{database} status of {authority[0]}: Servers: lists {count_noun(len(hosts), 'member')}",)
         if authority is not None
         else (),
         databases=(database.value,),
         forbids_all=True,
+        advice=remedy.kind,
     )
 
 
 def _advise_on_possible_second_cluster(
     view: ClusterView, database: Database, files: Files, inside: list[str], outside: list[str]
-) -> tuple[str, tuple[str, ...]]:
-    """Return the suggested fix and its commands. ``inside`` and ``outside`` split the nodes by cluster membership."""
+) -> Remedy:
+    """Return the suggested fix. ``inside`` and ``outside`` split the nodes by cluster membership."""
     reachable = [node.name for node in stray_servers.find_possible_holders(view, database, files) if node.ready]
     down = [node.name for node in stray_servers.missing_members(view, database) if not node.ready]
     # The files on a node that is down cannot be read, so the operator must start the node or give up its data.
@@ -284,19 +281,19 @@ def _advise_on_possible_second_cluster(
     if down and not reachable:
         keep = " ".join((f"recover --copy {word(inside[0])}", *(f"--gone {word(name)}" for name in down)))
         advice = UnreadCopies(tuple(outside), f"do not delete any database files, and start {join_names(outside)}")
-        return tag(f"{advice.start}; if that is not possible: ovnswap plan {keep}", advice), ()
+        return Remedy(f"{advice.start}; if that is not possible: ovnswap plan {keep}", kind=advice)
     running = [name for name in (*inside, *outside) if name not in down]
     commands = _build_cluster_id_commands(view, database, running)
     pods = [pod for name in outside if view.report(database, name) is None and (pod := view.central_pod(name))]
     if commands and any(pod.ready for pod in pods):
         todo = "do not delete any database files, and add the output of these commands to the input"
-        return todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES)
+        return Remedy(todo, tuple(query_all_statuses(db, view.namespace) for db in DATABASES))
     return _advise_on_running_holders(view, files, reachable, commands)
 
 
 def _advise_on_running_holders(
     view: ClusterView, files: Files, reachable: list[str], commands: tuple[str, ...]
-) -> tuple[str, tuple[str, ...]]:
+) -> Remedy:
     """Return the advice to read the files on ``reachable``, or to give them up. ``commands`` print cluster IDs."""
     options = " ".join(unread_copies.give_up_copy(name).option for name in reachable)
     give_up = f"; or, to give up the data on {join_names(reachable)}, add {options} to your command"
@@ -305,13 +302,13 @@ def _advise_on_running_holders(
         # A node that has just gone down still appears Ready.
         hint = "if a node does not respond, collect the input again in a minute"
         warning = f" ({hint}), and do not delete any database files"
-        return request_output(warning + give_up), (format_node_script(view, uninspected),)
+        return request_output((format_node_script(view, uninspected),), warning + give_up)
     comparison = replace(_suggest_file_comparison(view, reachable[0]), after=give_up)
     if commands:
         # A first member that elects itself keeps its cluster ID.
         manual_check = "To check manually, compare the cluster IDs of the files (equal IDs do not rule out a split)"
         comparison = replace(comparison, after=f"{give_up}. {manual_check}")
-    return comparison.format(), commands
+    return Remedy(comparison.format(), commands, comparison)
 
 
 def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: list[str]) -> tuple[str, ...]:
@@ -364,20 +361,21 @@ def detect_member_of_one_database(view: ClusterView, files: Files) -> Iterator[C
                 (candidate for candidate in find_joining_servers(view, lacks) if candidate.host == host), None
             )
             state = f"; it is joining {lacks}: {describe_join_delay(view, lacks, joiner)}" if joiner is not None else ""
-            todo, commands = "", tuple[str, ...]()
+            remedy = Remedy("")
             if joiner is not None and view.node_at(host) is not None and is_partitioned(joiner):
-                todo, commands = connectivity_advice(view, lacks, joiner)
+                remedy = connectivity_advice(view, lacks, joiner)
             yield Observation(
                 f"{view.name_at(host)} is a member of {has} but not of {lacks}{state}",
                 f"a failure that {has} tolerates can cause {lacks} to lose quorum",
-                todo,
-                commands,
+                remedy.text,
+                remedy.commands,
                 (
                     *_server_list_evidence(view, has, f"lists {host}"),
                     *_server_list_evidence(view, lacks, f"does not list {host}"),
                 ),
                 (host,),
                 (lacks.value,),
+                advice=remedy.kind,
             )
 
 
@@ -403,11 +401,11 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                 continue  # The one-database-only condition reports a member of only the other database.
             waits = describe_join_delay(view, database, joiner)
             if is_stuck(view, database, joiner) and is_partitioned(joiner):
-                todo, commands = connectivity_advice(view, database, joiner)
+                remedy = connectivity_advice(view, database, joiner)
             elif is_stuck(view, database, joiner) or has_no_member:
-                todo, commands = "", ()
+                remedy = Remedy("")
             elif (request := request_joiner_status(view, database, joiner)) is not None:
-                todo, commands = request
+                remedy = request
             else:
                 todo = (
                     "wait for the server to join, then check the status again; "
@@ -417,6 +415,7 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
                     advice_commands.query_status(view, database, joiner.node),
                     advice_commands.server_log_command(view, database, joiner.node),
                 )
+                remedy = Remedy(todo, commands)
             evidence = []
             if joiner.phase and (pair := view.leader(database)) is not None:
                 evidence.append(f"{database} status of {pair[0]}: Adding server {joiner.sid4} ({joiner.phase})")
@@ -425,11 +424,12 @@ def detect_pending_addition(view: ClusterView, files: Files) -> Iterator[Check]:
             yield Observation(
                 f"server {joiner.sid4} on {joiner.node} is joining {database}: {waits}",
                 "Raft allows one membership change at a time, so another change would be delayed or lost",
-                todo,
-                commands,
+                remedy.text,
+                remedy.commands,
                 tuple(evidence),
                 (joiner.host,),
                 (database.value,),
+                advice=remedy.kind,
             )
 
 
@@ -446,11 +446,12 @@ def detect_start_without_files(view: ClusterView, files: Files) -> Iterator[Chec
             f"the {report.database} server on {name} restarted with an empty database and considers itself the only "
             f"member; the real leader is {pair[0]}",
             "it should become a follower and copy the data when the leader contacts it",
-            tag(f"wait a minute, then check the status again; if the problem persists, {rejoin}", Advice.WAIT),
+            f"wait a minute, then check the status again; if the problem persists, {rejoin}",
             (),
             (f"{report.database} status of {name}: {report.error}",),
             (report_host(view, report),),
             (report.database.value,),
+            advice=Advice.WAIT,
         )
 
 

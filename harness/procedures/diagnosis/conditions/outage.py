@@ -8,12 +8,11 @@ from typing import NamedTuple
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.database_copy import all_copies
 from harness.cluster.file_problem import FileState
-from harness.cluster.preflight import Check
+from harness.cluster.preflight import Cause, Check
 from harness.cluster.start_failure import FailureCause, StartFailure
-from harness.procedures.advice_tags import request_output
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.failing_pods import with_cause
 from harness.util.phrases import join_names
 
 _OUTAGE_FINDING_IDS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS", "HALFWAY", "DRIFT", "ROLLOUT", "label")
@@ -22,13 +21,12 @@ _OUTAGE_FINDING_IDS = ("no-answer", "majority-away", "LEADER", "ALIVE", "PODS", 
 class OutageCause(NamedTuple):
     """The cause of an outage, with the suggested fix and the evidence.
 
-    ``description`` is a clause that states the cause, or "" if it is unknown. If ``remediation`` is empty,
+    ``description`` is a clause that states the cause, or "" if it is unknown. If ``remedy`` has no text,
     :mod:`harness.procedures.remedies` later searches for a plan that fixes the outage.
     """
 
     description: str = ""
-    remediation: str = ""
-    commands: tuple[str, ...] = ()
+    remedy: Remedy = Remedy("")
     evidence: tuple[str, ...] = ()
 
 
@@ -63,7 +61,7 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
             f"free up space in the file system of the database directory on {nodes}, but do not delete any file in "
             "that directory; the pods restart by themselves within five minutes"
         )
-        return OutageCause(f"the disk is full on {nodes}", todo, evidence=_quote_logs(full))
+        return OutageCause(f"the disk is full on {nodes}", Remedy(todo), evidence=_quote_logs(full))
     if unlisted := _find_failures(view, FailureCause.ADDRESS_NOT_LISTED):
         nodes = _name_nodes([node for node, _ in unlisted])
         description = f"NODE_IPS lacks the address of {nodes}; either the addresses or NODE_IPS have changed"
@@ -73,9 +71,7 @@ def find_outage_cause(view: ClusterView, files: Files, databases: Sequence[Datab
     unread = _find_nodes_with_unread_logs(view)
     if view.from_input and unread and len(databases) == len(DATABASES):
         commands = tuple(advice_commands.log(view, node) for node in unread)
-        return OutageCause(
-            remediation=request_output(", to find the cause", several=len(unread) > 1), commands=commands
-        )
+        return OutageCause(remedy=request_output(commands, ", to find the cause", several=len(unread) > 1))
     return OutageCause()
 
 
@@ -115,13 +111,15 @@ def detect_missing_tls(view: ClusterView, files: Files) -> Iterator[Check]:
     failures = _find_failures(view, FailureCause.TLS_MISSING)
     if failures and all(view.leader(database) is None for database in DATABASES):
         nodes = _name_nodes([node for node, _ in failures])
+        cause = Cause(describe_outage(DATABASES), f"the TLS certificates are missing on {nodes}")
         yield Observation(
-            with_cause(describe_outage(DATABASES), f"the TLS certificates are missing on {nodes}"),
+            cause.format(),
             "the Secret kube-ovn-tls does not exist or is not mounted",
             f"restore the Secret kube-ovn-tls in the namespace {view.namespace}, and check that {CENTRAL} mounts it at "
             "/var/run/tls. Do not change the database files; the pods restart by themselves within five minutes",
             (f"kubectl get secret {advice_commands.kubectl_with_namespace(view)} kube-ovn-tls",),
             _quote_logs(failures),
+            cause=cause,
         )
 
 
@@ -148,8 +146,9 @@ def detect_all_addresses_changed(view: ClusterView, files: Files) -> Iterator[Ch
     if not previous or any(view.node_at(host) is not None for host in hosts):
         return
     pairs = ", ".join(f"{node}: {host}" for node, host in previous.items())
+    cause = Cause(describe_outage(DATABASES), "every member's node has a new address")
     yield Observation(
-        with_cause(describe_outage(DATABASES), "every member's node has a new address"),
+        cause.format(),
         "a Raft server cannot change its address, so the members cannot reach each other",
         f"restore the previous addresses ({pairs}); if that is not possible, rebuild the databases at the new "
         "addresses: ovnswap plan recover",
@@ -158,4 +157,5 @@ def detect_all_addresses_changed(view: ClusterView, files: Files) -> Iterator[Ch
             for node in view.nodes
             if node.name in previous
         ),
+        cause=cause,
     )

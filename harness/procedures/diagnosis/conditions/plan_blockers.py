@@ -6,13 +6,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, health, preflight
-from harness.cluster.preflight import WARN, Check
-from harness.cluster.problem_tags import ProblemKind
+from harness.cluster.preflight import WARN, Check, UnresponsivePod
 from harness.cluster.saved_fields import has_temporary_min_ready
-from harness.procedures.advice_tags import (
-    UnresponsivePod,
-    request_output,
-)
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands, plan_checks
 from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis.base import Condition, Files, Observation, condition
@@ -24,7 +20,6 @@ from harness.procedures.diagnosis.servers import (
 )
 from harness.procedures.steps import PauseRollout
 from harness.procedures.steps.command_lines import query_all_statuses
-from harness.util.tagged_text import find_tag, has_tag
 
 PAUSE_HELD_ROLLOUT = "pause the rollout, because an upgrade or another change of the Deployment can now cost quorum"
 
@@ -39,7 +34,7 @@ def _failed_without_advice(checks: Iterable[Check]) -> Iterator[Check]:
 
     :mod:`harness.procedures.remedies` then searches for a fix that is valid for the whole cluster.
     """
-    return (replace(check, todo="", commands=()) for check in checks if check.verdict != preflight.OK)
+    return (check.with_fix("") for check in checks if check.verdict != preflight.OK)
 
 
 DRIFT = Condition(
@@ -115,17 +110,14 @@ def detect_unresponsive_member(view: ClusterView, files: Files) -> Iterator[Chec
         servers = [
             s for name in check.databases for s in configured_servers(view, Database(name)) if s.host in check.hosts
         ]
-        wait_advice = next(
-            (advice for member in servers if (advice := plan_checks.manual_advice(view, member.database, member.host))),
-            "",
-        )
+        remedies = (plan_checks.manual_advice(view, member.database, member.host) for member in servers)
+        manual_fix = next((remedy for remedy in remedies if remedy.text), Remedy(""))
         finding = replace(
-            check,
-            todo=wait_advice,
+            manual_fix.apply_to(check),
             evidence=tuple(f"{server.database}: {describe_last_contact(server)}" for server in servers),
         )
-        reasons = (member.pod.reason for member in servers if member.pod is not None)
-        causes = [reason for reason in reasons if has_tag(reason, ProblemKind.CAUSE_IN_LOG)]
+        pods = (member.pod for member in servers if member.pod is not None)
+        causes = [pod.reason for pod in pods if pod.has_cause_in_log]
         finding = replace(finding, why=f"pod status: {causes[0]}") if causes else finding
         yield _request_missing_statuses(view, finding, servers)
 
@@ -134,9 +126,9 @@ def _request_missing_statuses(view: ClusterView, finding: Check, servers: list[C
     """Return ``finding`` with a request for the status of ``servers`` if the input does not show their state."""
     if servers and not pods_are_listed(view):
         commands = tuple(advice_commands.query_status(view, server.database, server.name) for server in servers)
-        return replace(finding, todo="query that server and add the output to the input", commands=commands)
-    is_running = find_tag(finding.todo, UnresponsivePod) is not None
+        return finding.with_fix("query that server and add the output to the input", commands)
+    is_running = isinstance(finding.advice, UnresponsivePod)
     if view.unknown and is_running and any(member.report is None for member in servers):
         commands = tuple(query_all_statuses(database, view.namespace) for database in DATABASES)
-        return replace(finding, todo=request_output(f"; {finding.todo}", several=True), commands=commands)
+        return request_output(commands, f"; {finding.todo}", several=True).apply_to(finding)
     return finding

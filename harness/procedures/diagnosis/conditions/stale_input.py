@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import DATABASES, ClusterView, Database, Remark, health
-from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import (
-    request_output,
-)
+from harness.cluster.preflight import Check, OutputRequest
 from harness.procedures.diagnosis.advice_commands import kubectl_with_namespace
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import is_missing_from_input, pods_are_listed
@@ -73,21 +70,24 @@ def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
         missing["the pods"] = f"kubectl get pod -n {word(view.namespace)} -o wide | grep central"
     healthy = [str(db) for db in DATABASES if any(view.statuses(db)) and not health.problems(view, db)]
     known = f"{' and '.join(healthy)} {'are' if len(healthy) > 1 else 'is'} healthy, but " if healthy else ""
+    request = OutputRequest()
     if provided and missing:
         yield Observation(
             f"{known}the input has no information about {join_names(missing)}",
             "nb and sb are separate Raft clusters, and a plan needs the status of both and the pod list",
-            request_output(several=len(missing) > 1),
+            request.format(several=len(missing) > 1),
             tuple(missing.values()),
             (f"the input only has: {', '.join(provided)}",),
+            advice=request,
         )
     elif transferred := [database for database in DATABASES if _may_hide_departing_leader(view, database)]:
         names = join_names(map(str, transferred))
         yield Observation(
             f"the leadership of {names} was just transferred, and the input has no status of the previous leader",
             "a leader that is kicked transfers its leadership first, and only its own status shows that it is leaving",
-            request_output(several=len(transferred) > 1),
+            request.format(several=len(transferred) > 1),
             tuple(query_all_statuses(database, view.namespace) for database in transferred),
+            advice=request,
         )
 
 

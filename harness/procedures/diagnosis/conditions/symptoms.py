@@ -8,10 +8,9 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.file_check import get_file_damage
 from harness.cluster.missing_files import NOT_LISTED
-from harness.cluster.preflight import REFUSED, Check
+from harness.cluster.preflight import REFUSED, Check, OutputRequest
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.transfer_risk import can_transfer_stop_leader
-from harness.procedures.advice_tags import request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import report_host
@@ -155,14 +154,16 @@ def wrong_leader_label(view: ClusterView, files: Files) -> Iterator[Check]:
     """
     for symptom in _select(view, SymptomKind.NO_LEADER_LABEL):
         database = Database(symptom.database)
+        request = OutputRequest()
         finding = Observation(
             f"kubectl ko found no leader of {database}: {symptom.line}",
             f"{symptom.place}; no pod has the leader label, so {database} may have lost its leader since its status",
-            request_output(),
+            request.format(),
             (query_all_statuses(database, view.namespace),),
             _quote(symptom),
             databases=(database.value,),
             forbids_all=True,
+            advice=request,
         )
         yield replace(finding, verdict=REFUSED)
     pods = [pod for pod in view.pods_of(CENTRAL) if pod.active and pod.node]

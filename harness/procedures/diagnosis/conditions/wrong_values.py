@@ -8,7 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, Pod
 from harness.cluster.addresses import is_ip, join_list, split_list
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import Check
-from harness.procedures.advice_tags import request_output
+from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis.advice_forecast import describe_stall, must_pause_before
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.steps import PauseRollout, SetEnv
@@ -63,17 +63,18 @@ def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     else:
         todo = f"set NODE_IPS to the members' addresses{describe_stall(view, [set_node_ips])}"
     todo += ". With a chart, also correct MASTER_NODES (masterNodes in chart v2)"
-    commands: tuple[str, ...] = (command,)
+    remedy = Remedy(todo, (command,))
     if not addresses and view.from_input and not view.reports:
-        todo = request_output(". It shows the addresses that NODE_IPS must list")
-        commands = (query_all_statuses(Database.NB, view.namespace),)
+        query = query_all_statuses(Database.NB, view.namespace)
+        remedy = request_output((query,), ". It shows the addresses that NODE_IPS must list")
     yield Observation(
         f"NODE_IPS of deployment/{CENTRAL} contains {invalid[0]!r}, which is not an IP address",
         "a pod cannot start unless NODE_IPS lists its address, and it finds the other members through this list",
-        todo,
-        commands,
+        remedy.text,
+        remedy.commands,
         (f"NODE_IPS: {join_list(view.node_ips)!r}",),
         forbids_all=True,
+        advice=remedy.kind,
     )
 
 

@@ -8,16 +8,14 @@ import pytest
 
 from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import Database, Fact
-from harness.cluster.preflight import Check
-from harness.errors import BadInput
+from harness.cluster.preflight import Advice, Check, OutputRequest
+from harness.errors import BadInput, NeedsOutput
 from harness.procedures import request, steps
-from harness.procedures.advice_tags import Advice, InlineCommand, OutputRequest
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
-from harness.procedures.recover_errors import format_node_script
+from harness.procedures.recover_errors import CopyProblem, format_node_script
 from harness.procedures.remedies import RemedyFinder, diagnose
 from harness.procedures.steps.command_lines import query_all_statuses
-from harness.util.tagged_text import find_tag, has_tag
 from tests.support.messages import mentions
 from tests.support.pasted.node_output import add_checksum, remove_checksums
 from tests.support.views import healthy
@@ -128,11 +126,11 @@ def test_each_output_is_requested_only_once(response: str) -> None:
         text += "".join(f"pod/{pod} {database}\n{response.format(database.control)}\n" for pod in PODS.values())
     for expected, output in (("kubectl logs", logs("exiting")), ("--node-files", on_every_node(INTACT, INTACT))):
         (check,) = findings(text)
-        assert find_tag(check.todo, OutputRequest)
+        assert isinstance(check.advice, OutputRequest)
         assert all(expected in command for command in check.commands)
         text += output
     (check,) = findings(text)
-    assert not find_tag(check.todo, OutputRequest)
+    assert not isinstance(check.advice, OutputRequest)
     assert ["kubectl describe pod" in command for command in check.commands] == [True]
 
 
@@ -143,8 +141,8 @@ def test_directory_listings_lead_to_node_script_and_then_to_plan(holder: str) ->
     )
     with pytest.raises(BadInput) as caught:
         plan(listings)
-    inline = find_tag(caught.value.todo, InlineCommand)
-    assert inline is not None
+    inline = caught.value.needs
+    assert isinstance(inline, NeedsOutput)
     assert [node for node in NODES if mentions(inline.command.replace(";", " "), node)] == list(NODES)
     described = node_files(holder, {NB.file: INTACT, SB.file: INTACT})
     assert [check.id for check in plan(listings, described, copy=holder).refusals] == ["AWAY"]
@@ -297,7 +295,7 @@ def test_recovery_advises_waiting_if_members_rejoin_with_their_old_ids() -> None
     reports = (*view.reports, *joining)
     (refusal,) = recover(replace(view, reports=reports), (), "", lambda _: None).refusals
     assert refusal.id == "AWAY"
-    assert has_tag(refusal.todo, Advice.WAIT)
+    assert refusal.advice is Advice.WAIT
     assert mentions(refusal.todo, "--gone bee", "--gone cat")
 
 
@@ -394,12 +392,12 @@ def test_member_missing_from_one_database_is_not_inferred_to_be_leaving(
     assert RemedyFinder(unlabeled, {}.get).find_remaining_change().node == view.nodes[2].name
 
 
-def recovery_advice(text: str, *, knows_directory: bool = True) -> str:
+def recovery_error(text: str, *, knows_directory: bool = True) -> BadInput:
     cluster = read_cluster([Text("input", pod_table() + text)])
     view = replace(cluster.view, unknown=cluster.view.unknown - {Fact.DIRECTORY}) if knows_directory else cluster.view
     with pytest.raises(BadInput) as caught:
         recover(view, (), "", cluster.files.get)
-    return caught.value.todo
+    return caught.value
 
 
 @pytest.mark.parametrize(
@@ -414,20 +412,20 @@ def recovery_advice(text: str, *, knows_directory: bool = True) -> str:
 )
 def test_advice_replaces_no_files_without_verified_output_of_every_node(last: str) -> None:
     others = node_files("ant", {}) + node_files("bee", {})
-    advice = recovery_advice(others + last)
-    assert not has_tag(advice, Advice.NO_COPY)
-    assert find_tag(advice, InlineCommand).command.startswith("for n in cat;")
-    assert has_tag(recovery_advice(others + last + node_files("cat", {})), Advice.NO_COPY)
+    error = recovery_error(others + last)
+    assert error.kind is not CopyProblem.NONE_LEFT
+    assert error.needs.command.startswith("for n in cat;")
+    assert recovery_error(others + last + node_files("cat", {})).kind is CopyProblem.NONE_LEFT
 
 
 def test_empty_directories_prove_nothing_if_database_directory_is_unknown() -> None:
-    advice = recovery_advice("".join(node_files(node, {}) for node in NODES), knows_directory=False)
-    assert "get deployment" in find_tag(advice, InlineCommand).command
+    error = recovery_error("".join(node_files(node, {}) for node in NODES), knows_directory=False)
+    assert "get deployment" in error.needs.command
 
 
 def test_recover_does_not_create_empty_sb_from_listing() -> None:
     described = "".join(node_files(node, {NB.file: INTACT}) for node in ("ant", "bee"))
-    assert "for n in cat;" in recovery_advice(f"{described}$ ssh cat ls /etc/origin/ovn\n{NB.file}\n")
+    assert "for n in cat;" in recovery_error(f"{described}$ ssh cat ls /etc/origin/ovn\n{NB.file}\n").todo
     assert "EMPTY-SB" in {check.id for check in plan(described, node_files("cat", {NB.file: INTACT})).checks}
 
 

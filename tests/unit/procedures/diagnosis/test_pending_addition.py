@@ -10,9 +10,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster, diagnose
 from harness.cluster import Database, PendingServer, Report
-from harness.procedures.advice_tags import OutputRequest
+from harness.cluster.preflight import OutputRequest
 from harness.procedures.diagnosis.advice_commands import query_status
-from harness.util.tagged_text import find_tag
 
 NB = Database.NB
 
@@ -40,5 +39,5 @@ def test_pending_addition_requests_status_of_joining_server_only_if_input_lacks_
 
     (finding,) = [check for check in diagnose(view) if check.id == "pending-addition"]
 
-    assert (find_tag(finding.todo, OutputRequest) is not None) is is_requested
+    assert isinstance(finding.advice, OutputRequest) is is_requested
     assert query_status(view, NB, joining.name) in finding.commands
