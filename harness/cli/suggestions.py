@@ -15,7 +15,6 @@ from harness.cli.options.values import ClusterOptions
 from harness.cluster.helm_upgrade import CONTEXT_OPTION
 from harness.cluster.preflight import Check
 from harness.util.quoting import quote_path, word
-from harness.util.tagged_text import keep_tags
 
 _CLUSTER_ARGUMENTS_KEY = "harness.same_cluster"
 """The key in click's ``Context.meta`` for the current command's :class:`ClusterArguments`."""
@@ -104,7 +103,7 @@ def add_cluster_arguments(text: str) -> str:
     Calling it again on the result changes nothing. Use :func:`suggest` if the arguments are known.
     """
     if CONTEXT_OPTION in text and (helm_arguments := _current_cluster_arguments().for_helm):
-        text = keep_tags(text.replace(CONTEXT_OPTION, " ".join(map(word, helm_arguments))), text)
+        text = text.replace(CONTEXT_OPTION, " ".join(map(word, helm_arguments)))
     if "ovnswap " not in text:
         return text
     parts, position = list[str](), 0

@@ -17,7 +17,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.errors import BadInput
 from harness.migrations.plans import upgrade_plan
 from harness.procedures.custom.roll_arguments import complete_roll_steps
-from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, restore_timings, serialize_timings
+from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, Task, parse_tasks, serialize_tasks
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.safe_points import (
     ListHazard,
@@ -137,6 +137,10 @@ class Plan:
     """For a plan read from a runbook, the steps that it had when it was exported, or None if they are not recorded."""
     lab: Versions | None = None
     """The releases of the cluster or lab that the plan was created for, or None if they are unknown."""
+    tasks: tuple[Task, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    """The part of ``notes`` that the operator must act on before or after the run."""
+    follow_up: str = field(default="", kw_only=True, compare=False, repr=False)
+    """A command that one of the ``notes`` asks the operator to run after a saved plan, or "". It is not stored."""
 
     def __post_init__(self) -> None:
         _check_target("old", self.old, "find_old_node")
@@ -249,7 +253,7 @@ class Plan:
             "digest": self.digest,
             "order": self.order,
             "notes": list(self.notes),
-            **serialize_timings(self.notes),
+            **serialize_tasks(self.tasks),
             "checks": [check.as_dict() for check in self.checks],
             "steps": [step.as_dict() for step in self.steps],
             **({"cluster": self.bound.as_dict()} if self.bound is not None else {}),
@@ -326,7 +330,8 @@ def load(text: str, source: str = "the input") -> Plan:
             new=Target.from_dict(data["new"]) if data["new"] else None,
             steps=tuple(map(from_dict, data["steps"])),
             order=data["order"],
-            notes=restore_timings(data["notes"], data.get(TIMINGS_KEY, {})),
+            notes=tuple(data["notes"]),
+            tasks=parse_tasks(data["notes"], data.get(TIMINGS_KEY, {})),
             checks=tuple(Check.from_dict(check) for check in data["checks"]),
             bound=ClusterFingerprint.from_dict(data["cluster"]) if data.get("cluster") else None,
             lab=parse_versions(data["lab"]) if data["lab"] else None,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import Plan, StepForecast
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route, describe_unenforced_rules
@@ -80,7 +80,7 @@ def render_runbook(
     steps = zip(rows, commands, rollbacks, strict=True)
     for number, part in enumerate(steps, start=1):
         out += _step_section(number, *part, view)
-    if not plan.refusals and (tasks := select_notes(plan.notes, NoteTiming.AFTER)):
+    if not plan.refusals and (tasks := select_tasks(plan.tasks, NoteTiming.AFTER)):
         # A second-level heading would be read back as a step.
         out += ["### After the last step", "", *(f"- Next: {_format_note(task)}" for task in tasks), ""]
     return "\n".join(out)

@@ -19,7 +19,7 @@ from harness.cluster.backups.copy_scripts import PRINT_BACKUP
 from harness.cluster.client_ports.script import PROBE_SCRIPT
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import Plan, StepForecast, is_guarded
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.rules import disk_space
@@ -191,7 +191,7 @@ def _final_lines(plan: Plan) -> Iterator[str]:
     """Yield the lines that close the run record and print the remaining tasks, if every step is done."""
     yield f'[ "$next" -le {len(plan.steps)} ] || {{'
     yield "  next=$steps; note done; unpin_cluster"
-    for note in select_notes(plan.notes, NoteTiming.AFTER):
+    for note in select_tasks(plan.tasks, NoteTiming.AFTER):
         for line in wrap_text(clean(note), "next: ", width=_MESSAGE_WIDTH):
             yield f"  say {shlex.quote(line)}"
     yield f"  say 'All {len(plan.steps)} steps are done.'"

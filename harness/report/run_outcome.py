@@ -13,10 +13,9 @@ from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.recording import MarkKind, RecordedStep
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import API_VERSION, Plan
 from harness.procedures.steps import Backup
-from harness.procedures.steps.restore import FollowUp
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.port_text import format_port_lines, serialize_ports
 from harness.report.switch_text import format_run_restarts, serialize_restarts
@@ -27,7 +26,6 @@ from harness.runner.unlisted_leader import UnlistedPeriod
 from harness.runner.unplanned_stops import StopCause, UnplannedStop
 from harness.runner.write_probe import ProbeHistory, probe_failure
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,12 +114,12 @@ def outcome_lines(run: RunOutcome) -> list[str]:
         steps = "nothing was changed"
     lines = [f"{run.verdict}: {clean(short_subject(run.plan))}, {run.plan.procedure} procedure; {steps}"]
     if run.backend == "kube" and run.exit_code is ExitCode.OK and run.end is not None:
-        lines += [f"next:    {task.command}" for note in run.plan.notes if (task := find_tag(note, FollowUp))]
+        lines += [f"next:    {run.plan.follow_up}"] if run.plan.follow_up else []
         lines += [f"next:    {_advise_after_success(run.end)}"]
     elif run.backend in LAB_BACKENDS:
         lines += ["lab:     this run used a lab; use --backend kube to change a real cluster"]
     if run.error is None:  # The steps have changed the cluster, even if the final check fails.
-        lines += [f"next:    {clean(note)}" for note in select_notes(run.plan.notes, NoteTiming.AFTER)]
+        lines += [f"next:    {clean(note)}" for note in select_tasks(run.plan.tasks, NoteTiming.AFTER)]
     lines += _unlisted_leader_lines(run)
     if run.history is not None:
         lines += client_lines(run.history, run.end)

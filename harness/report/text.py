@@ -12,7 +12,7 @@ from harness.cluster.preflight import OK, REFUSED, UNKNOWN_CAUSE, WARN, Check
 from harness.procedures.diagnosis.conditions.access import EXEC_FAILED
 from harness.procedures.diagnosis.conditions.logged_faults import CERTIFICATE_UNKNOWN, LOGS_NOT_READ, POSSIBLE_ERROR
 from harness.procedures.diagnosis.conditions.symptoms import SECOND_NETWORK
-from harness.procedures.notes.timing import NoteTiming, select_notes, serialize_timings
+from harness.procedures.notes.timing import Task, serialize_tasks
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
 from harness.report.status import NodeStatusRow, StatusReport
@@ -354,7 +354,7 @@ def format_checklist(
     todo: str = "",
     *,
     details: bool = False,
-    notes: Sequence[str] = (),
+    tasks: Sequence[Task] = (),
     fields: Mapping[str, object] | None = None,
 ) -> str:
     """Format a verdict, the next action and one line per check, with refusals first and commands below each check.
@@ -364,14 +364,14 @@ def format_checklist(
         told: A function that adds options, such as ``--context``, to the ovnswap commands that a message suggests.
         verdict: The first line. By default, it states whether any check was refused.
         details: Whether to include reasons and commands for passed checks too.
-        notes: The notes of the plan. Only those about the installer are shown.
+        tasks: The plan's notes that the operator must act on.
         fields: Further keys for the JSON output.
     """
     if form == "json":
         ticket = {"ticket": verdict} if verdict else {}
         checked = [item.as_dict() for item in checks]
         result = {"apiVersion": API_VERSION, "kind": "Verdict", **ticket, "checks": checked}
-        return json_data.dump({**result, **(fields or {}), **serialize_timings(notes)})
+        return json_data.dump({**result, **(fields or {}), **serialize_tasks(tasks)})
     failed = sum(check.verdict == REFUSED for check in checks)
     lines = [verdict or ("healthy" if not failed else f"NOT healthy: {format_count(failed, 'problem')} found")]
     lines += [*([told(f"next: {todo}")] if todo else []), ""]
@@ -382,6 +382,6 @@ def format_checklist(
             f"{label:<5}{check.id:<12} {told(_describe_check(check if is_detailed else replace(check, why='')))}"
         )
         lines += [f"{'':<5}{line}" for line in (*_evidence_lines(check), *_remediation_steps(check)) if is_detailed]
-    if tasks := select_notes(notes, *NoteTiming):
-        lines += ["", *(f"note:    {told(clean(task))}" for task in tasks)]
+    if tasks:
+        lines += ["", *(f"note:    {told(clean(task.text))}" for task in tasks)]
     return "\n".join(lines)

@@ -35,6 +35,7 @@ from harness.operations.replan import replan, require_rehearsal
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import stale_input, storage
 from harness.procedures.notes.installer import find_tool_to_suspend
+from harness.procedures.notes.timing import Task
 from harness.procedures.plan import Plan
 from harness.procedures.planning.step_checks import SIMULATION
 from harness.procedures.request import FileInspector, PlanRequest
@@ -134,8 +135,8 @@ def _check(
         rehearsal_summary = f"rehearsed: {checks[-1].seen}"
     can_proceed = all(result.verdict != REFUSED for result in checks)
     digest = f"plan {current_plan.digest}" if isinstance(current_plan, Plan) else "no plan"
-    notes = _read_notes(current_plan)
-    caveat = _format_conditions(snapshot.view, checks, notes)
+    tasks = _read_tasks(current_plan)
+    caveat = _format_conditions(snapshot.view, checks, tasks)
     read_time = f"read {snapshot.read_at:%Y-%m-%d %H:%M} UTC" if snapshot.read_at else "read at an unknown time"
     ids = {
         db: server[1].cluster_id[:8]
@@ -151,7 +152,7 @@ def _check(
     if snapshot.age and can_proceed:
         verdict, todo = f"{snapshot.age} ago: {verdict}", "run collect.sh again, then check the new file"
     ticket = f"{verdict}; {digest}; {rehearsal_summary}"
-    text = format_checklist(checks, form, add_cluster_arguments, ticket, todo, notes=notes)
+    text = format_checklist(checks, form, add_cluster_arguments, ticket, todo, tasks=tasks)
     if form != "json":
         text = "\n".join([text, "", *source_lines(snapshot)])
     write(text, path, folds=form != "json")
@@ -160,18 +161,18 @@ def _check(
         context.exit(ExitCode.LOCKED if is_locked else ExitCode.REFUSED)
 
 
-def _read_notes(plan: Plan | PlanStale) -> tuple[str, ...]:
-    """Return the notes of ``plan``, unless it is refused or stale. Its list of members would then be misleading."""
-    return plan.notes if isinstance(plan, Plan) and not plan.refusals else ()
+def _read_tasks(plan: Plan | PlanStale) -> tuple[Task, ...]:
+    """Return the tasks of ``plan``, unless it is refused or stale. Its list of members would then be misleading."""
+    return plan.tasks if isinstance(plan, Plan) and not plan.refusals else ()
 
 
-def _format_conditions(view: ClusterView, checks: list[Check], notes: tuple[str, ...]) -> str:
+def _format_conditions(view: ClusterView, checks: list[Check], tasks: tuple[Task, ...]) -> str:
     """Return the "if" clauses that follow the verdict GO, or "" if it is unconditional."""
     conditions = ["if every server's storage is healthy"] if storage.detect_unqueried_storage.detect(view) else []
     if stale_input.detect_unrecognized_input.detect(view):
         conditions.append("if the unrecognized input line is harmless")
     conditions += go_conditions(checks)
-    if tool := find_tool_to_suspend(view, notes):
+    if tool := find_tool_to_suspend(view, tasks):
         conditions.append(f"if {tool} is suspended")
     if any((result.id, result.verdict) == (SIMULATION, WARN) for result in checks):
         conditions.append("if the steps are safe (they were not simulated)")

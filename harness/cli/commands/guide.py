@@ -41,7 +41,7 @@ from harness.operations.custom.start_checks import add_start_checks
 from harness.operations.custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.execution import create_run_record
 from harness.procedures.custom.pending_steps import PendingSteps
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import Plan
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
@@ -173,7 +173,7 @@ class _Walkthrough:
             raise Refused(f"{first.id}: {first.seen}", why=first.why, todo=first.one_line_fix)
         for line in check_lines([check for check in plan.checks if check not in known_checks]):
             print_message(line)
-        for task in select_notes(plan.notes, NoteTiming.BEFORE):
+        for task in select_tasks(plan.tasks, NoteTiming.BEFORE):
             print_message(f"note: {clean(task)}")
         if self.locked is not None:
             has_consent = self.request.function is not None or options.allow_commands
@@ -187,7 +187,7 @@ class _Walkthrough:
                     return
             note(len(plan.steps) + 1, plan.steps[-1])
         print_message(f"done: {short_subject(plan)}; to check the result: ovnswap verify")
-        for task in select_notes(plan.notes, NoteTiming.AFTER):
+        for task in select_tasks(plan.tasks, NoteTiming.AFTER):
             print_message(f"next: {clean(task)}")
 
     @contextmanager

@@ -17,12 +17,11 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, RunRecord
 from harness.procedures import steps
 from harness.procedures.notes.helm import describe_helm_upgrade
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, Task, select_tasks
 from harness.procedures.notes.unrepaired import describe_unrepaired_rows
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps.base import Removal
-from harness.util.tagged_text import has_tag, tag
 
 _MEMBERSHIP_VERBS = (PlanVerb.REMOVE, PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS)
 _FLUX_ROLLBACK = (
@@ -34,9 +33,10 @@ _FLUX_ROLLBACK = (
 
 def add_installer_notes(view: ClusterView, plan: Plan) -> Plan:
     """Return ``plan`` with the notes for its steps, instead of those that it has from another plan or view."""
-    derived = (*_derive_notes(view, plan), *describe_unrepaired_rows(view, plan))
-    kept = tuple(note for note in plan.notes if not has_tag(note, *NoteTiming) and note not in derived)
-    return replace(plan, notes=(*kept, *derived))
+    tasks = (*_derive_notes(view, plan), *describe_unrepaired_rows(view, plan))
+    replaced = {task.text for task in (*plan.tasks, *tasks)}
+    kept = (note for note in plan.notes if note not in replaced)
+    return replace(plan, notes=(*kept, *(task.text for task in tasks)), tasks=tasks)
 
 
 def describe_finished_run(view: ClusterView, record: RunRecord) -> list[str]:
@@ -44,18 +44,19 @@ def describe_finished_run(view: ClusterView, record: RunRecord) -> list[str]:
     central = view.workload(CENTRAL)
     if central is None or not _affects_installer(record):
         return []
-    return list(_describe_members(view, central, view.node_ips, risk=_describe_risk((), ()), planned=()))
+    tasks = _describe_members(view, central, view.node_ips, risk=_describe_risk((), ()), planned=())
+    return [task.text for task in tasks]
 
 
-def find_tool_to_suspend(view: ClusterView, notes: tuple[str, ...]) -> str:
-    """Return the name of the tool that would revert the plan with these ``notes`` while it runs, or ""."""
+def find_tool_to_suspend(view: ClusterView, tasks: Sequence[Task]) -> str:
+    """Return the name of the tool that would revert the plan with these ``tasks`` while it runs, or ""."""
     central = view.workload(CENTRAL)
-    if central is None or not _syncs_continuously(central) or not select_notes(notes, NoteTiming.BEFORE):
+    if central is None or not _syncs_continuously(central) or not select_tasks(tasks, NoteTiming.BEFORE):
         return ""
     return central.managed_by
 
 
-def _derive_notes(view: ClusterView, plan: Plan) -> Iterator[str]:
+def _derive_notes(view: ClusterView, plan: Plan) -> Iterator[Task]:
     central = view.workload(CENTRAL)
     if central is None or not plan.steps:
         return
@@ -65,11 +66,11 @@ def _derive_notes(view: ClusterView, plan: Plan) -> Iterator[str]:
     if not (removed or added or outage_note or _continues_run(view, plan)):
         return
     if outage_note:
-        yield tag(outage_note, NoteTiming.BEFORE)
+        yield Task(outage_note, NoteTiming.BEFORE)
     elif _syncs_continuously(central):
-        yield tag(gitops.revert_prevention_advice(central, join_list(members)), NoteTiming.BEFORE)
+        yield Task(gitops.revert_prevention_advice(central, join_list(members)), NoteTiming.BEFORE)
     if removed and view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
-        yield tag(_warn_about_remote_clients(removed), NoteTiming.BEFORE)
+        yield Task(_warn_about_remote_clients(removed), NoteTiming.BEFORE)
     yield from _describe_members(view, central, members, risk=_describe_risk(removed, added), planned=plan.steps)
 
 
@@ -163,7 +164,7 @@ def _describe_risk(removed: tuple[str, ...], added: tuple[str, ...]) -> str:
 
 def _describe_members(
     view: ClusterView, central: Workload, members: tuple[str, ...], *, risk: str, planned: Sequence[steps.Step]
-) -> Iterator[str]:
+) -> Iterator[Task]:
     """Yield the notes that give the final list, the place where it belongs, and the ``risk`` of an outdated one."""
     if not members:
         return
@@ -178,10 +179,10 @@ def _describe_members(
             "before the Kube-OVN installer runs again, make sure that its values, inventory or node label select "
             f"exactly {addresses}"
         )
-    yield tag(f"{task}. {risk}. For the setting, see ovnswap explain installer", NoteTiming.AFTER)
+    yield Task(f"{task}. {risk}. For the setting, see ovnswap explain installer", NoteTiming.AFTER)
     if central.managed_by == gitops.HELM:
-        yield from (tag(note, NoteTiming.AFTER) for note in describe_helm_upgrade(view, members, planned))
+        yield from (Task(note, NoteTiming.AFTER) for note in describe_helm_upgrade(view, members, planned))
     elif _syncs_continuously(central) and find_installed_chart(view).may_need_replica_count:
-        yield tag(f"up to v1.12, the chart also needs the value replicaCount: {len(members)}", NoteTiming.AFTER)
+        yield Task(f"up to v1.12, the chart also needs the value replicaCount: {len(members)}", NoteTiming.AFTER)
     if central.managed_by == gitops.FLUX:
-        yield tag(_FLUX_ROLLBACK, NoteTiming.AFTER)
+        yield Task(_FLUX_ROLLBACK, NoteTiming.AFTER)

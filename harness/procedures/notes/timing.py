@@ -1,11 +1,10 @@
-"""The tags of the notes that ask for work which a run does not do, and their form in a saved plan."""
+"""The notes that ask for work which a run does not do, and their form in a saved plan."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from enum import Enum
-
-from harness.util.tagged_text import has_tag, tag
 
 TIMINGS_KEY = "installerNotes"
 
@@ -17,18 +16,25 @@ class NoteTiming(Enum):
     AFTER = "after"
 
 
-def select_notes(notes: Iterable[str], *timings: NoteTiming) -> list[str]:
-    """Return the notes that have one of ``timings``."""
-    return [note for note in notes if has_tag(note, *timings)]
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A note that the operator must act on before or after the run."""
+
+    text: str
+    timing: NoteTiming
 
 
-def serialize_timings(notes: Sequence[str]) -> dict[str, dict[str, list[str]]]:
-    """Return the JSON field that groups the tagged notes by their timing, or no field if there are none."""
-    groups = {timing.value: [str(note) for note in select_notes(notes, timing)] for timing in NoteTiming}
-    return {TIMINGS_KEY: groups} if any(groups.values()) else {}
+def select_tasks(tasks: Iterable[Task], timing: NoteTiming) -> list[str]:
+    """Return the text of each task that has ``timing``."""
+    return [task.text for task in tasks if task.timing is timing]
 
 
-def restore_timings(notes: Iterable[str], groups: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
-    """Return the notes of a saved plan with the tags that :func:`serialize_timings` has stored in ``groups``."""
+def serialize_tasks(tasks: Sequence[Task]) -> dict[str, dict[str, list[str]]]:
+    """Return the JSON field that groups ``tasks`` by their timing, or no field if there are none."""
+    return {TIMINGS_KEY: {timing.value: select_tasks(tasks, timing) for timing in NoteTiming}} if tasks else {}
+
+
+def parse_tasks(notes: Iterable[str], groups: Mapping[str, Sequence[str]]) -> tuple[Task, ...]:
+    """Return the ``notes`` of a saved plan that :func:`serialize_tasks` has also stored in ``groups``."""
     timings = {note: timing for timing in NoteTiming for note in groups.get(timing.value, ())}
-    return tuple(tag(note, timings[note]) if note in timings else note for note in notes)
+    return tuple(Task(note, timings[note]) for note in notes if note in timings)

@@ -6,10 +6,9 @@ from collections.abc import Iterator
 
 from harness.cluster import ClusterView, Fact
 from harness.procedures import steps
-from harness.procedures.notes.timing import NoteTiming
+from harness.procedures.notes.timing import NoteTiming, Task
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.util.tagged_text import tag
 
 # The controller skips an object whose status is filled in (pkg/controller/vip.go and ovn_*.go). It rewrites the ACLs of
 # a security group only if one is missing (security_group.go).
@@ -24,10 +23,10 @@ _REMOTE_CONTROLLER = (
 )
 
 
-def describe_unrepaired_rows(view: ClusterView, plan: Plan) -> Iterator[str]:
+def describe_unrepaired_rows(view: ClusterView, plan: Plan) -> Iterator[Task]:
     """Yield the tasks that follow ``plan`` if it replaces nb."""
     if steps.RemoveOutdatedPorts() not in plan.steps:
         return
     if view.knows(Fact.CLIENTS) and not lookup.find_clients(view):
-        yield tag(f"after the run, {_REMOTE_CONTROLLER}", NoteTiming.AFTER)
-    yield tag(f"after the run, {_UNREPAIRED_KINDS}", NoteTiming.AFTER)
+        yield Task(f"after the run, {_REMOTE_CONTROLLER}", NoteTiming.AFTER)
+    yield Task(f"after the run, {_UNREPAIRED_KINDS}", NoteTiming.AFTER)

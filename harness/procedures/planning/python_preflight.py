@@ -43,7 +43,7 @@ def generate_plan(
 ) -> Plan:
     """Return the plan of ``procedure`` with all preflight checks. Raise :class:`ProcedureError` if it is broken."""
     cluster_checks = tuple(filter(applies_to_other_steps, reference.checks))
-    empty = replace(reference, procedure=str(procedure), steps=(), order="", notes=(), checks=cluster_checks)
+    empty = replace(reference, procedure=str(procedure), steps=(), order="", notes=(), tasks=(), checks=cluster_checks)
     try:
         plan = procedure.call(reference.verb, view, nodes, options)
     except ProcedureError:

@@ -10,8 +10,6 @@ from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, CompactLog, ReconnectAgents, RemoveOutdatedPorts
-from harness.procedures.steps.restore import FollowUp
-from harness.util.tagged_text import tag
 
 _NO_COMPACTION_NOTE = (
     "this saved plan does not compact the logs, so the members keep the bootstrap snapshot, which can split the "
@@ -34,9 +32,9 @@ def reuse_saved_plan(saved_plan: Plan, new_plan: Plan, view: ClusterView) -> Pla
         if not alive or _summarize_effect(saved_plan, view) != _summarize_effect(new_plan, view):
             return new_plan
     if saved_plan.verb == PlanVerb.RESTORE:  # The operator confirms the current difference, not the saved one.
-        saved_plan = replace(saved_plan, order=new_plan.order, notes=new_plan.notes)
+        saved_plan = replace(saved_plan, order=new_plan.order, notes=new_plan.notes, tasks=new_plan.tasks)
     if RemoveOutdatedPorts() in new_plan.steps and RemoveOutdatedPorts() not in saved_plan.steps:
-        saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _warn_about_ports(view)))))
+        saved_plan = _warn_about_ports(saved_plan, view)
     if _compacts(new_plan) and not _compacts(saved_plan):
         saved_plan = replace(saved_plan, notes=tuple(dict.fromkeys((*saved_plan.notes, _NO_COMPACTION_NOTE))))
     if _reconnects(new_plan) and not _reconnects(saved_plan):
@@ -52,13 +50,13 @@ def _compacts(plan: Plan) -> bool:
     return any(isinstance(step, CompactLog) for step in plan.steps)
 
 
-def _warn_about_ports(view: ClusterView) -> str:
+def _warn_about_ports(plan: Plan, view: ClusterView) -> Plan:
     restart = f"kubectl rollout restart deployment/kube-ovn-controller -n {view.namespace}"
     note = (
         "this saved plan does not delete the ports of deleted pods, so new pods can get duplicate addresses. Create a "
         f"new plan, or delete those ports afterwards and run: {restart}"
     )
-    return tag(note, FollowUp(restart))
+    return replace(plan, notes=tuple(dict.fromkeys((*plan.notes, note))), follow_up=restart)
 
 
 def _summarize_effect(plan: Plan, view: ClusterView) -> tuple[object, ...]:

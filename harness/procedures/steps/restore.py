@@ -45,13 +45,6 @@ _READ_BACK_DELAY = 2.0
 """The time that the followers get to apply the transaction, in seconds."""
 
 
-@dataclass(frozen=True, slots=True)
-class FollowUp:
-    """The tag of a plan's note that asks the operator to run ``command`` after the plan."""
-
-    command: str
-
-
 def max_blocking_seconds(view: ClusterView, database: Database) -> float:
     """Return the time for which a transaction may block the servers of ``database``, which must have a leader.
 

@@ -14,7 +14,7 @@ from harness.cluster import CENTRAL, gitops
 from harness.cluster.helm_annotations import HelmAnnotations, read_helm_annotations
 from harness.procedures import guarded
 from harness.procedures.notes.installer import add_installer_notes
-from harness.procedures.notes.timing import NoteTiming, select_notes
+from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import load
 from harness.report.plan_markdown import render_runbook
 from harness.report.plan_script import render_script
@@ -50,7 +50,7 @@ def run_command(command, **variables):
 
 
 def list_notes(view, **options):
-    return select_notes(guarded.replace(view, C, D, guarded.PlanOptions(**options)).notes, NoteTiming.AFTER)
+    return select_tasks(guarded.replace(view, C, D, guarded.PlanOptions(**options)).tasks, NoteTiming.AFTER)
 
 
 @pytest.mark.parametrize(
