@@ -11,7 +11,7 @@ from harness.procedures.plan import API_VERSION, Plan, StepForecast
 from harness.procedures.steps import Step
 from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.report.exports.rollback import find_rollbacks, format_standalone
-from harness.report.plan_commands import find_step_location, step_command_lines
+from harness.report.plan_commands import build_step_commands, find_step_location
 from harness.report.status import DatabaseRow, NodeStatusRow, StatusReport
 from harness.report.switch_text import serialize_restarts
 
@@ -95,14 +95,14 @@ def plan_data(
     The ``define`` key is always None, and is kept only because JSON keys are stable.
     """
     commands, undo = (
-        step_command_lines(plan.steps, view),
+        build_step_commands(plan.steps, view),
         [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view)],
     )
     forecast = [
         {
             "number": number,
             "title": row.step.title,
-            "commands": list(commands[number - 1]),
+            "commands": [str(command) for command in commands[number - 1]],
             "typedOn": find_step_location(row.step, commands[number - 1]) or None,
             "doneWhen": row.step.done_when(view),
             "deadlineSeconds": row.step.deadline,

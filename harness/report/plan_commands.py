@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact
-from harness.procedures.safety_rules import SafetyRule
+from harness.procedures.rules.printed import RuleCheck
 from harness.procedures.steps import (
     AwaitInOrder,
     ConfirmEnd,
@@ -24,15 +24,21 @@ from harness.procedures.steps import (
     Step,
     Unlabel,
 )
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.command_comments import (
+    CONDITION_PREFIX,
+    CommentedCommand,
+    CommentKind,
+    PodDeletion,
+    StepCommand,
+)
 from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
 from harness.report.exports.check_commands import format_label_selector
 from harness.report.exports.guarded_commands import add_checks, check_remaining_members
+from harness.report.exports.leader_files import PrintedCommand
 from harness.report.exports.reversed_runs import find_closing_step, format_closing_command
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
-from harness.util.tagged_text import find_tag, has_tag, keep_tags
 
 _POD_DELETION = re.compile(r"kubectl delete pod -n \S+ [^-\s<]\S*")
 NODE_LABEL_TEMPLATE = (
@@ -74,19 +80,25 @@ class CommandLine:
 def step_commands(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[CommandLine, ...], ...]:
     """Return the commands of each step, in order. ``view`` is the cluster view that the plan is based on."""
     steps = tuple(steps)
-    lines_by_step = zip(steps, step_command_lines(steps, view), strict=True)
+    lines_by_step = zip(steps, build_step_commands(steps, view), strict=True)
     return tuple(tuple(_parse_command_line(step, line) for line in lines) for step, lines in lines_by_step)
 
 
 def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[str, ...], ...]:
     """Return the commands of each step as plain strings, with the expected results in trailing comments."""
+    return tuple(tuple(map(str, commands)) for commands in build_step_commands(steps, view))
+
+
+def build_step_commands(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[PrintedCommand, ...], ...]:
+    """Return the commands of each step, with the checks of the safety rules and the lookups that they need."""
     steps = tuple(steps)
     is_documented = _is_documented_procedure(steps)
     first_check = next((index for index, step in enumerate(steps) if not isinstance(step, RunCommand)), 0)
     closing_step = find_closing_step(steps, view)
-    lines_by_step: list[tuple[str, ...]] = []
+    lines_by_step: list[tuple[PrintedCommand, ...]] = []
     for step, projected in zip(steps, project_views(steps, view), strict=True):
-        lines, knows_label = step.commands(projected), projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
+        lines = list_own_commands(step, projected)
+        knows_label = projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
         if isinstance(step, Label | Unlabel) and step.key == view.label[0] and not is_documented and not knows_label:
             # The input did not show which label ovn-central uses or which nodes have it, so let the operator verify the
             # labeled nodes. An extra node could receive a member's pod, and a member without the label could not
@@ -110,18 +122,24 @@ def step_command_lines(steps: Iterable[Step], view: ClusterView) -> tuple[tuple[
                 if knows_label
                 else (_list_labeled_nodes_command(projected, [node.name for node in projected.labelled()]),)
             )
+        member_checks: tuple[RuleCheck, ...] = ()
         if len(lines_by_step) == first_check and isinstance(step, AwaitInOrder) and _is_membership_change(steps):
-            lines += tuple(check_remaining_members(projected, [*find_old_addresses(steps), *step.down]))
-        lines = add_checks(step, projected, lines)
+            member_checks = tuple(check_remaining_members(projected, [*find_old_addresses(steps), *step.down]))
+        guarded = add_checks(step, projected, (*lines, *member_checks))
         if len(lines_by_step) == closing_step:
-            lines = (format_closing_command(steps, view), *lines)
-        lines_by_step.append(tuple(_insert_lookups(lines, view)))
+            guarded = (format_closing_command(steps, view), *guarded)
+        lines_by_step.append(tuple(_insert_lookups(guarded, view)))
     return tuple(lines_by_step)
 
 
-def find_step_location(step: Step, lines: Iterable[str]) -> str:
+def list_own_commands(step: Step, view: ClusterView) -> tuple[StepCommand, ...]:
+    """Return the commands of ``step`` without any checks. An override of :meth:`Step.commands` takes precedence."""
+    return step.build_commands(view) if type(step).commands is Step.commands else step.commands(view)
+
+
+def find_step_location(step: Step, lines: Iterable[PrintedCommand]) -> str:
     """Return the node on which the step's first own command in ``lines`` runs, or "" if it runs with kubectl."""
-    own = (line for line in lines if find_tag(line, SafetyRule) is None)
+    own = (str(line) for line in lines if not isinstance(line, RuleCheck))
     return execution_node(step, next(own, ""))
 
 
@@ -131,7 +149,7 @@ def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ..
     is_documented = _is_documented_procedure(steps)
 
     def undo(step: Step, projected: ClusterView) -> str:
-        line = step.undo(projected)
+        line: StepCommand = step.undo(projected)
         if (
             isinstance(step, Label | Unlabel)
             and step.key == view.label[0]
@@ -139,7 +157,7 @@ def rollback_commands(steps: Iterable[Step], view: ClusterView) -> tuple[str, ..
             and not view.knows(Fact.LABEL)
         ):
             line = _label_command(step.node, isinstance(step, Unlabel))
-        return clean("; ".join(_insert_lookups([line], view)))
+        return clean("; ".join(map(str, _insert_lookups([line], view))))
 
     return tuple(undo(step, projected) for step, projected in zip(steps, project_views(steps, view), strict=True))
 
@@ -163,42 +181,52 @@ def _is_documented_procedure(steps: Sequence[Step]) -> bool:
     return not any(isinstance(step, AwaitInOrder) for step in steps)
 
 
-def _parse_command_line(step: Step, line: str) -> CommandLine:
-    command, comment = split_comment(line)
-    if (rule := find_tag(line, SafetyRule)) is not None:
-        return CommandLine(command, rule=rule.id, purpose=comment)
+def _get_comment_kind(line: StepCommand) -> CommentKind | None:
+    if isinstance(line, PodDeletion) and line.remark:
+        return CommentKind.REMARK
+    return line.kind if isinstance(line, CommentedCommand) else None
+
+
+def _parse_command_line(step: Step, line: PrintedCommand) -> CommandLine:
+    command, comment = split_comment(str(line))
+    if isinstance(line, RuleCheck):
+        return CommandLine(command, rule=line.rule_id, purpose=comment)
+    kind = _get_comment_kind(line)
     where = f"on {clean(node)}" if (node := execution_node(step, command)) else ""
     # A comment that names the exact place to run the command replaces the generic "on NODE".
-    where = comment if where and has_tag(line, CommentKind.LOCATION) else where
+    where = comment if where and kind is CommentKind.LOCATION else where
     hint = ", ".join(filter(None, (where, format_condition(step))))
     hint = hint or ("" if has_no_placeholder(command) else "replace the <...> placeholders first")
-    until = "" if hint or has_tag(line, CommentKind.REMARK) else comment.removeprefix(CONDITION_PREFIX)
+    until = "" if hint or kind is CommentKind.REMARK else comment.removeprefix(CONDITION_PREFIX)
     if not until and not hint and _POD_DELETION.match(command):
         until = "the replacement pod is Ready and both databases are healthy"
     by_hand = f"{hint} ({comment})" if hint and not node and comment else hint
-    return CommandLine(command.rstrip(), until, by_hand, bool(until) and has_tag(line, CommentKind.INSTRUCTION))
+    return CommandLine(command.rstrip(), until, by_hand, bool(until) and kind is CommentKind.INSTRUCTION)
 
 
 # -- Lookups for values that the plan does not know --
 
 
-def _insert_lookups(lines: Iterable[str], view: ClusterView) -> Iterator[str]:
+def _insert_lookups(lines: Iterable[PrintedCommand], view: ClusterView) -> Iterator[PrintedCommand]:
     """Yield ``lines``, and insert a command that sets ``$pod`` or ``$label`` before the first line that uses it.
 
     Pod names are not known in advance, because earlier steps replace the pods.
     """
     pod_node, has_label = None, False
     for line in lines:
-        if "$label" in line and not has_label:
+        if "$label" in str(line) and not has_label:
             has_label = True
             deployment = f"deployment {CENTRAL} -n {word(view.namespace)}"
             yield f"label=$(kubectl get {deployment} -o go-template='{NODE_LABEL_TEMPLATE}')"
-        if (match := _POD_PLACEHOLDER.search(line)) is not None and match[1] != pod_node:
+        if (match := _POD_PLACEHOLDER.search(str(line))) is not None and match[1] != pod_node:
             pod_node = match[1]
             selector = f"-l app={CENTRAL} --field-selector {word(f'spec.nodeName={pod_node},status.phase=Running')}"
             name = "-o 'jsonpath={.items[0].metadata.name}'"
             yield f"pod=$(kubectl get pod -n {word(view.namespace)} {selector} {name})"
-        yield keep_tags(_POD_PLACEHOLDER.sub('"$pod"', line), line)
+        if isinstance(line, str):
+            yield _POD_PLACEHOLDER.sub('"$pod"', line)
+        else:
+            yield replace(line, command=_POD_PLACEHOLDER.sub('"$pod"', line.command))
 
 
 def _list_labeled_nodes_command(view: ClusterView, names: Sequence[str]) -> str:
@@ -209,7 +237,7 @@ def _list_labeled_nodes_command(view: ClusterView, names: Sequence[str]) -> str:
     )
 
 
-def _label_command(node: str, added: bool) -> str:
+def _label_command(node: str, added: bool) -> CommentedCommand:
     """Return the command that adds the ovn-central label to ``node`` or removes it.
 
     The command deliberately fails if ovn-central selects nodes by several labels. A removal also fails if the platform
@@ -218,4 +246,4 @@ def _label_command(node: str, added: bool) -> str:
     edit = "/ ./d" if added else r"/ ./d; /kubernetes\.io\//d; /k8s\.io\//d; s/=.*/-/"
     hint = "if this fails, run: ovnswap explain platform-label"
     command = f"""kubectl label node {word(node)} $(echo "$label" | sed '{edit}')"""
-    return with_comment(command, hint, CommentKind.INSTRUCTION)
+    return CommentedCommand(command, hint, CommentKind.INSTRUCTION)

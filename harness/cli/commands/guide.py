@@ -45,7 +45,8 @@ from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import Plan
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
-from harness.procedures.safety_rules import LOCK_FREE, SafetyRule
+from harness.procedures.rules.printed import RuleCheck
+from harness.procedures.safety_rules import LOCK_FREE
 from harness.procedures.steps import (
     AwaitInOrder,
     AwaitVoter,
@@ -64,7 +65,7 @@ from harness.procedures.steps.transfer import can_transfer
 from harness.report.exports.guarded_commands import move_leader_off
 from harness.report.exports.leader_files import check_leader_files
 from harness.report.exports.rollback import Rollback, find_rollbacks, format_standalone
-from harness.report.plan_commands import find_step_location, step_command_lines
+from harness.report.plan_commands import build_step_commands, find_step_location
 from harness.report.plan_text import assign_phases
 from harness.report.port_text import format_port_lines
 from harness.report.text import check_lines
@@ -72,7 +73,6 @@ from harness.report.wording import format_margin, short_subject
 from harness.runner import Progress, Runner
 from harness.runner.runner import procedure_option
 from harness.util.quoting import clean, word
-from harness.util.tagged_text import find_tag
 
 ClusterReader = Callable[[], tuple[ClusterView, Callable[[str], NodeFiles]]]
 
@@ -346,11 +346,11 @@ def _unlisted_leader_lines(view: ClusterView) -> list[str]:
         node = clean(view.name_at(host))
         problem = f"{node} is the {database} leader, but a pod that needs it lacks {host} in NODE_IPS"
         pod = find_leader_pod_name(view, database)
-        file_checks = [check_leader_files(view, pod, node)] if can_transfer_stop_leader(view) else []
+        file_checks = [str(check_leader_files(view, pod, node))] if can_transfer_stop_leader(view) else []
         commands = [*file_checks, transfer_leadership(view, pod, database)]
         lines += [f"  FIRST:     {problem}. Transfer leadership:", *(f"    {clean(command)}" for command in commands)]
         if pause := await_checker(view):  # The next transfer is only safe after another health check.
-            return [*lines, *(f"    {clean(command)}" for command in pause)]
+            return [*lines, *(f"    {clean(str(command))}" for command in pause)]
     return lines
 
 
@@ -400,17 +400,17 @@ def _format_commands(step: Step, view: ClusterView, problem: Problem | None, *, 
     if problem is not None and not step.unseen:
         return [*lines, "  The commands are shown when you check again and the step is safe to run."]
     lines += _northd_handover_lines(step, view)
-    (commands,) = step_command_lines((step,), view)
+    (commands,) = build_step_commands((step,), view)
     location = find_step_location(step, commands)
     heading = ""
     for command in commands:
-        if holds_lock and find_tag(command, SafetyRule) is LOCK_FREE:
+        if holds_lock and isinstance(command, RuleCheck) and command.rule_id == LOCK_FREE.id:
             continue
         # The checks of the safety rules use kubectl, even if the step's own commands run on a node.
-        node = "" if find_tag(command, SafetyRule) is not None else location
+        node = "" if isinstance(command, RuleCheck) else location
         if heading != (current := f"  run on {node}:" if node else "  run:"):
             lines.append(heading := current)
-        lines.append(f"    {clean(command)}")
+        lines.append(f"    {clean(str(command))}")
     return lines
 
 

@@ -18,6 +18,7 @@ from harness.cluster import (
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     format_patterns,
     format_test,
     read_node_ips,
@@ -58,7 +59,7 @@ def are_addresses_listed(view: ClusterView, addresses: Sequence[str]) -> str:
     return f"{listed} | grep -Fxc {format_patterns(addresses)} | grep -qx {len(addresses)}"
 
 
-def print_check(view: ClusterView, addresses: Sequence[str]) -> str:
+def print_check(view: ClusterView, addresses: Sequence[str]) -> RuleCheck:
     """Return the printed check that NODE_IPS lists ``addresses``."""
     return format_test(
         RULE,

@@ -18,6 +18,7 @@ from harness.cluster import (
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
+    RuleCheck,
     format_test,
     read_node_ips,
 )
@@ -55,7 +56,7 @@ def has_node_ips(view: ClusterView, value: str) -> str:
     return f"{read_node_ips(view)} | grep -qFx {word(value)}"
 
 
-def print_check(view: ClusterView, value: str) -> str:
+def print_check(view: ClusterView, value: str) -> RuleCheck:
     """Return the printed check that NODE_IPS is ``value``."""
     problem = f"NODE_IPS is not {value} -> stop the tool that sets it, then create a new plan"
     return format_test(RULE, has_node_ips(view, value), "check that NODE_IPS is unchanged", problem)

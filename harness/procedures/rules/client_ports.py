@@ -23,6 +23,7 @@ from harness.executor import Executor
 from harness.procedures.rules.base import Precondition, Problem
 from harness.procedures.rules.printed import (
     EACH_POD,
+    RuleCheck,
     find_serving_pods,
     format_test,
     in_pods_on,
@@ -78,7 +79,7 @@ def are_client_ports_open(view: ClusterView, sources: Sequence[str], addresses: 
     return f'{show}; {patterns}; ! echo "$results" | grep -qF "${{blocked:-no port is open}}"'
 
 
-def print_check(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
+def print_check(view: ClusterView, old_addresses: Collection[str]) -> Iterator[RuleCheck]:
     """Yield a check that clients can connect to the running members, except those at ``old_addresses``."""
     serving = find_serving_pods(view)
     remaining = [pod for pod in serving if pod.address not in old_addresses]

@@ -18,7 +18,7 @@ from harness.cluster import ClusterView
 from harness.cluster.backups.copy_scripts import as_one_line
 from harness.cluster.logs.acceptance import LOW_DISK_SPACE, Acceptance
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
-from harness.procedures.rules.printed import EACH_POD, find_listed_nodes, format_test, in_pods_on
+from harness.procedures.rules.printed import EACH_POD, RuleCheck, find_listed_nodes, format_test, in_pods_on
 from harness.procedures.rules.queries import is_running_member
 from harness.procedures.rules.step_fields import DepartureStep, NodeStep, RollStep, ServerStep
 from harness.procedures.steps import command_lines
@@ -102,7 +102,7 @@ def before_kick(step: ServerStep, view: ClusterView) -> Problem | None:
     return _check_remaining(view, [step.address])
 
 
-def print_check(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
+def print_check(view: ClusterView, old_addresses: Collection[str]) -> Iterator[RuleCheck]:
     """Yield the printed check. A pod in which the check cannot run is reported, but does not fail it."""
     remaining = find_listed_nodes(view, old_addresses)
     nodes = [node for node in remaining if Acceptance(LOW_DISK_SPACE, node) not in view.accepted]

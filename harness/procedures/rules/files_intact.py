@@ -31,6 +31,7 @@ from harness.errors import StepFailed
 from harness.executor import Executor
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
+    RuleCheck,
     format_test,
 )
 from harness.procedures.steps import command_lines
@@ -160,7 +161,7 @@ def are_files_intact(view: ClusterView, pod: str, databases: Sequence[Database] 
     return command_lines.in_pod(view, pod, f"sh -c '{as_one_line(script)}'")
 
 
-def print_check(rule: Precondition, view: ClusterView, pod: Pod) -> str:
+def print_check(rule: Precondition, view: ClusterView, pod: Pod) -> RuleCheck:
     """Return the printed check of the files in ``pod``. It names ``rule``, because REMAINING-FILES uses it too."""
     return format_test(
         rule,

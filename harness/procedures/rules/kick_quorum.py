@@ -18,6 +18,7 @@ from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     are_following,
     format_patterns,
     format_wait,
@@ -93,7 +94,7 @@ def is_majority_following(view: ClusterView, nodes: Sequence[str], database: Dat
     return f"{query_statuses(view, nodes, (database,))} | grep -Ec {pattern} | grep -qx {counts}"
 
 
-def print_check(view: ClusterView, nodes: Sequence[str], database: Database, *, is_first_kick: bool) -> str:
+def print_check(view: ClusterView, nodes: Sequence[str], database: Database, *, is_first_kick: bool) -> RuleCheck:
     """Return the printed wait before a kick. ``nodes`` are the remaining members."""
     if is_first_kick:
         test = are_following(view, nodes, (database,))

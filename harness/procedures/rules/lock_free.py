@@ -12,6 +12,7 @@ from harness.cluster import (
 )
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
+    RuleCheck,
     format_test,
 )
 from harness.util.quoting import word
@@ -34,7 +35,7 @@ def is_lock_free(view: ClusterView) -> str:
     return f'expires=$({query}) && [ "${{expires:-0}}" -le "$(date +%s)" ]'
 
 
-def print_check(view: ClusterView) -> str:
+def print_check(view: ClusterView) -> RuleCheck:
     """Return the printed check that precedes a restart or a kick."""
     problem = "another run or a node's stop holds the lock -> wait, or check it with ovnswap lock show"
     return format_test(RULE, is_lock_free(view), "check that the lock is free", problem)

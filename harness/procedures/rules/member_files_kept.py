@@ -16,6 +16,7 @@ from harness.cluster import (
 )
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     find_listed_nodes,
     format_wait,
     is_not_member,
@@ -69,12 +70,12 @@ def in_one_database(step: _SetAsideStep, view: ClusterView) -> Problem | None:
     )
 
 
-def print_check(view: ClusterView, address: str) -> Iterator[str]:
+def print_check(view: ClusterView, address: str) -> Iterator[RuleCheck]:
     """Yield the printed check before the files of both databases are renamed."""
     return print_not_member_check(RULE, view, address)
 
 
-def print_wait(view: ClusterView, database: Database, address: str) -> Iterator[str]:
+def print_wait(view: ClusterView, database: Database, address: str) -> Iterator[RuleCheck]:
     """Yield a wait for the kick. Members that need a repair too are not queried, because they may not learn of it."""
     broken = set(view.node_ips) - health.live_hosts(view, database)
     if nodes := find_listed_nodes(view, (address, *broken)):

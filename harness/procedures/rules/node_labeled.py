@@ -20,6 +20,7 @@ from harness.cluster.placement import find_unlabelled_members, is_reserved
 from harness.cluster.runs.symptom import LOST_LABEL, HealthProblem, Symptom
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     find_listed_nodes,
     format_label_selector,
     format_patterns,
@@ -101,7 +102,7 @@ def are_labeled(view: ClusterView, required: Sequence[str], allowed: Sequence[st
     return f"{test} && ! {labeled} | grep -vFx {format_patterns(f'node/{node}' for node in allowed)}"
 
 
-def print_check(view: ClusterView, nodes: Sequence[str], tolerated: Iterable[str]) -> str:
+def print_check(view: ClusterView, nodes: Sequence[str], tolerated: Iterable[str]) -> RuleCheck:
     """Return the printed check before the pods on ``nodes`` restart. The ``tolerated`` nodes may have the label too."""
     allowed = None
     if not is_reserved(view.label[0]):
@@ -110,7 +111,7 @@ def print_check(view: ClusterView, nodes: Sequence[str], tolerated: Iterable[str
     return format_test(RULE, are_labeled(view, nodes, allowed), "check the node labels", problem)
 
 
-def print_final_check(view: ClusterView, members: Sequence[str]) -> str:
+def print_final_check(view: ClusterView, members: Sequence[str]) -> RuleCheck:
     """Return the printed check that only ``members`` have the label at the end of a change."""
     allowed = None if is_reserved(view.label[0]) else members
     problem = f"a member lacks the {CENTRAL} label, or another node has it -> fix the labels"

@@ -15,6 +15,7 @@ from harness.cluster import (
 )
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     describe_check,
 )
 from harness.procedures.rules.step_fields import RollStep
@@ -49,7 +50,7 @@ def of_deleted_pod(step: RollStep, view: ClusterView, pod: Pod) -> Problem | Non
     )
 
 
-def print_check(view: ClusterView, last: str, stopping: Sequence[Pod]) -> Iterator[str]:
+def print_check(view: ClusterView, last: str, stopping: Sequence[Pod]) -> Iterator[RuleCheck]:
     """Yield a deletion cost for the next pod, if the step relies only on the cost of the old node's pod."""
     central = view.workload(CENTRAL)
     if central is None or not last or not rollout_order.may_have_deletion_cost(view):

@@ -18,6 +18,7 @@ from harness.cluster import (
 from harness.cluster.health import majority
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     are_following,
     format_wait,
     query_statuses,
@@ -126,7 +127,7 @@ def are_all_healthy(view: ClusterView, nodes: Sequence[str]) -> str:
     return f"{query_statuses(view, nodes, DATABASES, is_ready=True)} | grep -Ec {pattern} | grep -qx {count}"
 
 
-def print_check(view: ClusterView, nodes: Sequence[str], *, are_all_members: bool) -> Iterator[str]:
+def print_check(view: ClusterView, nodes: Sequence[str], *, are_all_members: bool) -> Iterator[RuleCheck]:
     """Yield a wait for the servers on ``nodes``. ``are_all_members`` means that no other member exists."""
     if not nodes:
         return

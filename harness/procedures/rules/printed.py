@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Protocol
 
 from harness.cluster import (
@@ -22,7 +23,6 @@ from harness.cluster import (
 )
 from harness.procedures.steps import command_lines
 from harness.util.quoting import Expression, clean, word
-from harness.util.tagged_text import tag
 
 STOP_PREFIX = "STOP: "
 """The start of the line that a failed test prints."""
@@ -38,7 +38,17 @@ class NamedRule(Protocol):
     @property
     def id(self) -> str: ...
 
-    def __hash__(self) -> int: ...
+
+@dataclass(frozen=True, slots=True)
+class RuleCheck:
+    """A printed command that enforces a safety rule. Its trailing comment has the rule's ID and the ``purpose``."""
+
+    rule_id: str
+    command: str
+    purpose: str
+
+    def __str__(self) -> str:
+        return f"{self.command}  # {self.rule_id}: {self.purpose}"
 
 
 def stop_unless(test: str, rule: NamedRule, problem: str) -> str:
@@ -111,15 +121,15 @@ def read_node_ips(view: ClusterView) -> str:
     return f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o 'jsonpath={{.spec.template{NODE_IPS_PATH}}}'"
 
 
-def describe_check(rule: NamedRule, command: str, purpose: str) -> str:
-    return tag(f"{command}  # {rule.id}: {clean(purpose)}", rule)
+def describe_check(rule: NamedRule, command: str, purpose: str) -> RuleCheck:
+    return RuleCheck(rule.id, command, clean(purpose))
 
 
-def format_test(rule: NamedRule, test: str, purpose: str, problem: str) -> str:
+def format_test(rule: NamedRule, test: str, purpose: str, problem: str) -> RuleCheck:
     return describe_check(rule, stop_unless(test, rule, problem), f"{purpose}, and stop if this prints STOP")
 
 
-def format_wait(rule: NamedRule, test: str, condition: str) -> str:
+def format_wait(rule: NamedRule, test: str, condition: str) -> RuleCheck:
     return describe_check(rule, wait_until(test), f"wait until {condition}")
 
 
@@ -139,7 +149,7 @@ def find_serving_pods(view: ClusterView) -> list[Pod]:
     return [pod for pod in ready if pod.address not in down or (pod.ready_since or 0.0) > view.at]
 
 
-def print_not_member_check(rule: NamedRule, view: ClusterView, address: str) -> Iterator[str]:
+def print_not_member_check(rule: NamedRule, view: ClusterView, address: str) -> Iterator[RuleCheck]:
     """Yield a check that no member lists ``address``."""
     if nodes := find_listed_nodes(view, (address,)):
         test = is_not_member(view, nodes, DATABASES, address)

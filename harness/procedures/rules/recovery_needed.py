@@ -18,6 +18,7 @@ from harness.cluster import (
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
     EACH_POD,
+    RuleCheck,
     format_patterns,
     format_test,
 )
@@ -73,7 +74,7 @@ def has_no_leader(view: ClusterView, databases: Sequence[Database], ignored_clus
     return f"! {clusters}{others}"
 
 
-def print_check(view: ClusterView, names: Collection[str], ignored_clusters: Sequence[str]) -> str:
+def print_check(view: ClusterView, names: Collection[str], ignored_clusters: Sequence[str]) -> RuleCheck:
     """Return the printed check that the databases ``names`` have no leader outside ``ignored_clusters``."""
     databases = [database for database in DATABASES if database.value in names]
     test = has_no_leader(view, databases, ignored_clusters)

@@ -21,6 +21,7 @@ from harness.procedures.rules import files_intact
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.files_intact import UnverifiedFile, check_files, warn_about
 from harness.procedures.rules.printed import (
+    RuleCheck,
     find_serving_pods,
 )
 from harness.procedures.rules.queries import (
@@ -64,7 +65,7 @@ def require_remaining_files(executor: Executor, view: ClusterView, old_address: 
         warn_about(file)
 
 
-def print_check(view: ClusterView, old_address: str) -> Iterator[str]:
+def print_check(view: ClusterView, old_address: str) -> Iterator[RuleCheck]:
     """Yield the checks of the other members' files, if the member at ``old_address`` is expected to be running."""
     serving = find_serving_pods(view)
     if all(pod.address != old_address for pod in serving):

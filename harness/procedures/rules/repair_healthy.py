@@ -22,6 +22,7 @@ from harness.cluster.unqueried import is_unqueried_voter
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.others_healthy import check_restart_keeps_quorum
 from harness.procedures.rules.printed import (
+    RuleCheck,
     are_following,
     find_listed_nodes,
     format_wait,
@@ -123,7 +124,7 @@ def check_removal_keeps_quorum(
     return Problem(seen, why="the database would lose quorum", todo="restore the other members first")
 
 
-def print_check(view: ClusterView, databases: Sequence[Database], ignored: Sequence[str]) -> Iterator[str]:
+def print_check(view: ClusterView, databases: Sequence[Database], ignored: Sequence[str]) -> Iterator[RuleCheck]:
     """Yield a wait for the members of ``databases``, except those at the ``ignored`` addresses."""
     duplicated = [host for database in databases for host in health.duplicate_hosts(view, database)]
     members = set.intersection(*(set(health.member_hosts(view, database)) for database in databases))

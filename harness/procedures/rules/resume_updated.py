@@ -16,6 +16,7 @@ from harness.cluster import (
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
     NODE_IPS_PATH,
+    RuleCheck,
     describe_check,
     read_node_ips,
     wait_until,
@@ -65,7 +66,7 @@ def are_pods_updated(view: ClusterView) -> str:
     return f"rows=$(kubectl get pod {where} -o 'jsonpath={row}') && ! {outdated} && {are_counted}"
 
 
-def print_check(view: ClusterView, commands: Sequence[str]) -> str:
+def print_check(view: ClusterView, commands: Sequence[str]) -> RuleCheck:
     """Return the wait and then ``commands``. Use one line, because lint would not notice a removed separate wait."""
     line = " && ".join((wait_until(are_pods_updated(view)), *commands))
     return describe_check(RULE, line, "wait until no running pod is outdated, then resume")

@@ -12,6 +12,7 @@ from harness.cluster import (
 )
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     print_not_member_check,
 )
 from harness.procedures.rules.queries import (
@@ -43,6 +44,6 @@ def in_both_databases(step: NodeStep, view: ClusterView) -> Problem | None:
     )
 
 
-def print_check(view: ClusterView, address: str) -> Iterator[str]:
+def print_check(view: ClusterView, address: str) -> Iterator[RuleCheck]:
     """Yield the printed check before the node at ``address`` is drained, stopped or deleted."""
     return print_not_member_check(RULE, view, address)

@@ -14,6 +14,7 @@ from harness.cluster import (
 )
 from harness.procedures.rules.base import Precondition, Problem
 from harness.procedures.rules.printed import (
+    RuleCheck,
     format_wait,
     select_nodes,
 )
@@ -71,7 +72,7 @@ def are_pods_gone(view: ClusterView, nodes: Sequence[str]) -> str:
     return f'rows=$(kubectl get pod {where} -o wide) && ! echo "$rows" | {select_nodes(nodes)}'
 
 
-def print_check(view: ClusterView, names: Sequence[str]) -> Iterator[str]:
+def print_check(view: ClusterView, names: Sequence[str]) -> Iterator[RuleCheck]:
     """Yield a wait for the pods on the Ready nodes among ``names``. The pod of a dead node never disappears."""
     if nodes := [node.name for node in view.nodes if node.name in names and node.ready]:
         yield format_wait(

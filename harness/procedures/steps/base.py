@@ -22,6 +22,7 @@ from harness.procedures.rules.base import Guard, find_problem
 from harness.procedures.rules.base import Problem as Problem  # noqa: PLC0414
 from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.procedures.steps.arguments import normalize_arguments
+from harness.procedures.steps.command_comments import StepCommand
 from harness.util.quoting import word
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
@@ -142,6 +143,13 @@ class Step:
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         """Return the exact commands that an operator would run on the cluster in ``view``."""
+        return tuple(map(str, self.build_commands(view)))
+
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
+        """Return the objects that :meth:`commands` formats.
+
+        A subclass overrides this method instead of :meth:`commands` if one of its commands is more than a string.
+        """
         if not self.line:
             raise NotImplementedError
         return (self.line.format(_ShellQuoted(self), _ShellQuoted(view)),)

@@ -1,6 +1,6 @@
-"""Add trailing comments to the commands that steps print.
+"""The commands of steps that have a special trailing comment, or that delete a pod.
 
-By default, a comment is a condition that the operator waits for before the next command. Other comments are tagged with
+By default, a comment is a condition that the operator waits for before the next command. Other comments have
 a :class:`CommentKind`, so that exported plans can present them correctly regardless of their wording.
 """
 
@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum, auto
-
-from harness.util.tagged_text import tag
 
 CONDITION_PREFIX = "until "
 """The prefix of comments that state a condition. Exported plans omit it."""
@@ -27,15 +25,31 @@ class CommentKind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class PodDeletion:
-    """The tag of a command that makes Kubernetes delete an ovn-central pod, on ``node`` if that is known.
+class CommentedCommand:
+    """A command with a trailing comment that is not a condition."""
 
-    Exports insert the checks of the safety rules before this command.
+    command: str
+    comment: str
+    kind: CommentKind
+
+    def __str__(self) -> str:
+        return f"{self.command}  # {self.comment}"
+
+
+@dataclass(frozen=True, slots=True)
+class PodDeletion:
+    """A command that makes Kubernetes delete an ovn-central pod, on ``node`` if that is known.
+
+    Exports insert the checks of the safety rules before this command. ``remark`` is an optional trailing comment.
     """
 
+    command: str
     node: str = ""
+    remark: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.command}  # {self.remark}" if self.remark else self.command
 
 
-def with_comment(command: str, comment: str, kind: CommentKind) -> str:
-    """Return ``command`` with a trailing comment of the given kind."""
-    return tag(f"{command}  # {comment}", kind)
+StepCommand = str | CommentedCommand | PodDeletion
+"""One of a step's own commands. ``str()`` returns the line to print."""

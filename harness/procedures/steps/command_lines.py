@@ -22,10 +22,15 @@ from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.cluster.names import get_chart_container
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, PodDeletion, with_comment
+from harness.procedures.steps.command_comments import (
+    CONDITION_PREFIX,
+    CommentedCommand,
+    CommentKind,
+    PodDeletion,
+    StepCommand,
+)
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
-from harness.util.tagged_text import tag
 
 LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
@@ -111,12 +116,12 @@ def transfer_leadership(view: ClusterView, pod: str, database: Database) -> str:
     return in_pod(view, pod, f"ovn-appctl -t {database.control} cluster/failure-test transfer-leadership")
 
 
-def await_checker(view: ClusterView) -> tuple[str, ...]:
+def await_checker(view: ClusterView) -> tuple[CommentedCommand, ...]:
     """Return the pause that must follow a transfer if the leader checker can end the former leader's container."""
     if not can_transfer_stop_leader(view):
         return ()
     reason = "Kube-OVN's leader checker may restart a former leader"
-    return (with_comment(f"sleep {CHECKER_ROUND}", reason, CommentKind.REMARK),)
+    return (CommentedCommand(f"sleep {CHECKER_ROUND}", reason, CommentKind.REMARK),)
 
 
 def restart_command(
@@ -240,12 +245,12 @@ def set_deletion_cost(view: ClusterView, pod: str, cost: int) -> str:
     return f"kubectl annotate pod {where} {rollout_order.DELETION_COST}={cost} --overwrite"
 
 
-def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod]) -> tuple[str, ...]:
+def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod]) -> tuple[StepCommand, ...]:
     """Return the commands that make a rollout delete the pod ``kept_pod`` last.
 
     ``older`` lists the pods that would be deleted after it if Kubernetes does not support deletion costs.
     """
-    commands = []
+    commands: list[StepCommand] = []
     is_version_unknown = not rollout_order.has_deletion_cost(view) and rollout_order.may_have_deletion_cost(view)
     if rollout_order.may_have_deletion_cost(view):
         # The input is a table of pods, which does not show annotations, so clear any existing deletion costs.
@@ -261,24 +266,25 @@ def delete_last_commands(view: ClusterView, kept_pod: Pod, older: Sequence[Pod])
         transfers = [transfer_leadership(view, pod.name, database) for database in DATABASES]
         if is_version_unknown:
             restart = f"if {LACKS_DELETION_COST}; then {'; '.join(transfers)}; {delete}; fi"
-            delete = with_comment(restart, "only needed before Kubernetes 1.22", CommentKind.REMARK)
+            commands.append(PodDeletion(restart, pod.node or "", remark="only needed before Kubernetes 1.22"))
         else:
-            commands += transfers
-        commands.append(tag(delete, PodDeletion(pod.node or "")))
+            commands += [*transfers, PodDeletion(delete, pod.node or "")]
         commands.append(f"kubectl wait pod -n {namespace} -l app={CENTRAL} --for=condition=Ready --timeout=600s")
         commands.append(poll_status_until(view, f"the server at {pod.address} is a caught-up voter in nb and sb again"))
     if commands:
         return tuple(commands)
     show_pod = f"kubectl get pod -n {namespace} {word(kept_pod.name)} -o wide"
     if kept_pod.ready_since is not None:
-        return (with_comment(show_pod, "no action needed: this pod has been Ready the longest", CommentKind.REMARK),)
+        return (
+            CommentedCommand(show_pod, "no action needed: this pod has been Ready the longest", CommentKind.REMARK),
+        )
     instruction = "check that this pod has been Ready the longest, because only then is it deleted last"
-    return (with_comment(show_pod, instruction, CommentKind.INSTRUCTION),)
+    return (CommentedCommand(show_pod, instruction, CommentKind.INSTRUCTION),)
 
 
 def roll_one_pod_commands(
     view: ClusterView, victim: Pod | None, node: Node | None, new_node: str, *, holds: bool = False
-) -> tuple[str, ...]:
+) -> tuple[StepCommand, ...]:
     """Return the commands that resume a paused rollout until it has replaced one pod, and then pause it again.
 
     Without a hold, the rollout deletes the next pod 30 seconds after the new pod is Ready (minReadySeconds), which
@@ -290,7 +296,7 @@ def roll_one_pod_commands(
         new_node: The address that becomes a voter when the new pod starts, if any.
         holds: Whether to hold the rollout, so that it deletes no other pod if the commands are interrupted.
     """
-    commands = []
+    commands: list[StepCommand] = []
     if not new_node and victim is not None and victim.ready:
         if (central := view.workload(CENTRAL)) is not None and rollout_order.needs_deletion_cost(view, central, victim):
             commands.append(set_deletion_cost(view, victim.name, rollout_order.DELETE_FIRST_COST))
@@ -303,13 +309,13 @@ def roll_one_pod_commands(
     if holds:
         resume, pause = _hold_commands(view)
     if new_node and node is not None:
-        return (*commands, tag(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}", PodDeletion()))
+        return (*commands, PodDeletion(f"{resume} && {_wait_until_ready(view, node, transfer)}; {pause}"))
     where = f"-n {word(view.namespace)}"
     status = f"kubectl rollout status deployment/{CENTRAL} {where} --watch=false"
     listed = f"kubectl get pod {where} -l app={CENTRAL} -o name"
     # Wait for a new pod to appear, because the old pod can stay Terminating for long, and forever on a dead node.
     wait_for_new_pod = f'while ! {listed} | grep -vxF "$pods" && {status} | grep Waiting; do sleep 2; done'
-    commands += [f"pods=$({listed})", tag(f"{resume} && {wait_for_new_pod}; {pause}", PodDeletion())]
+    commands += [f"pods=$({listed})", PodDeletion(f"{resume} && {wait_for_new_pod}; {pause}")]
     if node is not None:
         commands.append(_wait_until_ready(view, node, transfer))
     return tuple(commands)

@@ -17,6 +17,7 @@ from harness.procedures.rules.others_healthy import check_restart_keeps_quorum a
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._polling import poll_for
 from harness.procedures.steps.base import Goal
+from harness.procedures.steps.command_comments import StepCommand
 from harness.procedures.steps.northd_handover import hand_over_before_stop
 from harness.procedures.steps.transfer import request_transfer as request_transfer  # noqa: PLC0414
 
@@ -192,7 +193,7 @@ class KeepTogether(Goal):
     writes = ("raft nb", "raft sb", "pods kube-ovn-controller")
     changed = "LEADERS-APART"
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         pod = next((pod for pod in view.pods_of(CENTRAL) if pod.address == self.newcomer), None)
         name = pod.name if pod is not None else command_lines.placeholder("NEW POD")
         transfers = (command_lines.transfer_leadership(view, name, database) for database in DATABASES)

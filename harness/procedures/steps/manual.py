@@ -18,7 +18,7 @@ from harness.errors import StepFailed
 from harness.executor import Capability, Executor, LabExecutor, Reply, WaitTimeout
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps.base import Removal, Step, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 
@@ -279,10 +279,10 @@ class ConvertFile(Step):
     done = "{0.database.standalone} exists in the same directory"
     on_node = True
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         convert = f"ovsdb-tool cluster-to-standalone {self.database.standalone} {self.database.file}"
         return (
-            with_comment(
+            CommentedCommand(
                 f"cd {word(self.directory)} && {convert}",
                 f"on {clean(self.node)}, in a container of the Kube-OVN image",
                 CommentKind.LOCATION,
@@ -302,7 +302,7 @@ class UseConverted(ConvertFile):
     heading = "install the converted {0.database} file on {0.node}"
     done = "{0.database.file} is the converted copy"
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         names = (f"{self.directory}/{name}" for name in (self.database.standalone, self.database.file))
         return (f"mv {' '.join(str(word(name)) for name in names)}  # on {clean(self.node)}",)
 

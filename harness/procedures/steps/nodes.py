@@ -23,7 +23,7 @@ from harness.procedures.rules.queries import is_node_ready as is_node_ready  # n
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._daemonset_commands import DaemonSetCommands
 from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.file_guard import report_file_problems
 from harness.util.quoting import clean, word
 
@@ -91,7 +91,7 @@ class ClearFiles(Step):
     changed = "FILES-OTHER"
     guards = (member_files_kept.in_both_databases, Guard(_check_pod_is_gone), Guard(_check_node_cannot_bootstrap))
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         if view.knows(Fact.DIRECTORY):
             return (
                 command_lines.on_node(
@@ -102,7 +102,7 @@ class ClearFiles(Step):
         printed = command_lines.set_aside(path, *DATABASES) + '{"\\n"}'
         print_command = f"kubectl get deployment {CENTRAL} -n {word(view.namespace)} -o jsonpath='{printed}'"
         instruction = f"then run the printed command on {clean(self.node)}"
-        return (with_comment(print_command, instruction, CommentKind.INSTRUCTION),)
+        return (CommentedCommand(print_command, instruction, CommentKind.INSTRUCTION),)
 
     def idle(self, view: ClusterView, files: Callable[[str], NodeFiles]) -> bool:
         node_files = files(self.node)

@@ -23,7 +23,7 @@ from harness.procedures.rules.recovery_needed import find_database_with_leader a
 from harness.procedures.rules.servers_stopped import find_running_pod
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentKind, with_comment
+from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.documented import DeletePods
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
@@ -32,7 +32,7 @@ from harness.procedures.steps.restore import RestoreBackup as RestoreBackup  # n
 from harness.util.quoting import clean, word
 
 
-def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *arguments: str) -> str:
+def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *arguments: str) -> CommentedCommand:
     """Return the command that converts and loads a file on ``node``, and then runs the script ``then``.
 
     The script receives ``directory`` as ``$1``, followed by ``arguments``, of which the first is the file.
@@ -40,7 +40,7 @@ def _convert_on_node(view: ClusterView, node: str, directory: str, then: str, *a
     path = word(directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
     command = f"sh -c {word(as_one_line(CHECK_CONVERSION + then))} sh {path} {' '.join(map(word, arguments))}"
     where = f"on {clean(node)}, in a container of the {CENTRAL} image with the database directory mounted"
-    return with_comment(command, where, CommentKind.LOCATION)
+    return CommentedCommand(command, where, CommentKind.LOCATION)
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,7 @@ class CheckCopy(Step):
     on_node = True
     unseen = True
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         file = self.source or self.database.file
         return (_convert_on_node(view, self.node, self.directory, "echo the copy loads completely", file),)
 
@@ -170,7 +170,7 @@ class FoundCluster(Step):
     phase = PlanPhase.RECOVER
     guards = (servers_stopped.on_all_nodes,)
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         file = self.database.file
         address = '$(ovsdb-tool db-local-address "$2" | sed "s/:.*:/:[$3]:/")'
         create = f'{TIMER_OPTION}ovsdb-tool $(timer_option "$2") create-cluster $d/new $d/db "{address}"'

@@ -26,7 +26,7 @@ from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import Capability, Executor, Reply, RowAccess
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
-from harness.procedures.steps.command_comments import CommentKind, with_comment
+from harness.procedures.steps.command_comments import CommentedCommand, CommentKind, StepCommand
 from harness.util.quoting import clean, quote_path, word
 
 _CONFLICT_ERRORS = ("constraint violation", "referential integrity violation")
@@ -168,7 +168,7 @@ class CompareBackup(Step):
     done = "the backup and the database have the same mac_prefix, and you have compared their row counts"
     unseen = True
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         table = "NB_Global" if self.database is Database.NB else "SB_Global"
         query = f'["{self.database.schema}",{{"op":"select","table":"{table}","where":[],"columns":["options"]}}]'
         current = command_lines.run_on_leader(
@@ -178,8 +178,8 @@ class CompareBackup(Step):
         commands = [f"ovsdb-tool query {plain} {word(query)}", current]
         if decompression:  # The step must fail if the decompressed file is incomplete.
             commands = [" && ".join([*decompression, *commands])]
-        commands[-1] = with_comment(commands[-1], "check that this value matches the backup", CommentKind.INSTRUCTION)
-        return tuple(commands)
+        instruction = "check that this value matches the backup"
+        return (*commands[:-1], CommentedCommand(commands[-1], instruction, CommentKind.INSTRUCTION))
 
     def blocked(self, view: ClusterView) -> Problem | None:
         if view.leader(self.database) is None:
@@ -377,14 +377,16 @@ class StageBackup(Step):
         """The name of the file on the node. It identifies the backup, so that an interrupted restore can resume."""
         return f"ovnswap-restore-{self.database}-{self.digest[:12]}.db"
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         directory = word(self.directory) if view.knows(Fact.DIRECTORY) else command_lines.placeholder("DIRECTORY")
         _, file = _build_decompression(self.file)
         arguments = f'{directory} {self.database.file} {word(self.staged_name)} "$(wc -c <{file})"'
         where = (
             f"on {clean(self.node)}, in a container of the {CENTRAL} image with the database directory and the backup"
         )
-        return (with_comment(f"sh -c {word(as_one_line(STAGE))} sh {arguments} <{file}", where, CommentKind.LOCATION),)
+        return (
+            CommentedCommand(f"sh -c {word(as_one_line(STAGE))} sh {arguments} <{file}", where, CommentKind.LOCATION),
+        )
 
     def act(self, executor: Executor, view: ClusterView) -> Reply | None:
         require_node_arguments(self, view)

@@ -53,6 +53,7 @@ from harness.procedures.rules.scale_in_surplus import build_surplus_test
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps._leader_check import recheck_leaders
 from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
+from harness.procedures.steps.command_comments import StepCommand
 from harness.procedures.steps.documented import Scale
 from harness.procedures.steps.leadership import (
     SETTLE_TIMEOUT,
@@ -286,7 +287,7 @@ class KeepPodForLast(Step):
                 pods[index] = replace(pod, ready_since=projected_time(view) + 1.0 + restarted.index(pod.name))
         return with_central_pods(view, pods)
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         kept_pod = view.central_pod(self.node)
         return command_lines.delete_last_commands(view, kept_pod, self.older(view)) if kept_pod is not None else ()
 
@@ -496,7 +497,7 @@ class RollNextPod(Step):
         pods = (replace(pod, ready_since=None) if pod in tied else pod for pod in view.pods_of(CENTRAL))
         return with_central_pods(view, (new if pod is victim else pod for pod in pods))
 
-    def commands(self, view: ClusterView) -> tuple[str, ...]:
+    def build_commands(self, view: ClusterView) -> tuple[StepCommand, ...]:
         victim = _find_next_victim(view)
         awaited_node = (
             view.node_at(self.newcomer) if self.newcomer else view.node(victim.node or "") if victim else None

@@ -31,8 +31,8 @@ from harness.procedures.rules import (
     retire_non_member,
     servers_stopped,
 )
-from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
+    RuleCheck,
     describe_check,
     find_listed_nodes,
     find_serving_pods,
@@ -43,42 +43,26 @@ from harness.procedures.steps import Step, command_lines
 from harness.procedures.steps.command_comments import PodDeletion
 from harness.procedures.steps.projection import with_central_pods
 from harness.report.exports import check_commands
-from harness.report.exports.leader_files import TransferLoop, add_leader_file_checks
-from harness.util.tagged_text import find_tag, tag
+from harness.report.exports.leader_files import PrintedCommand, TransferLoop, add_leader_file_checks
+from harness.util.quoting import clean
 
 
-def add_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[str, ...]:
-    """Return ``commands`` with the checks that guard ``step``. ``view`` is the predicted view before the step.
-
-    Each added line is tagged with its :class:`SafetyRule`, and has its purpose as a trailing comment.
-    """
-    own = tuple(map(_tag_safety_rule, _add_own_checks(step, view, commands)))
+def add_checks(step: Step, view: ClusterView, commands: Sequence[PrintedCommand]) -> tuple[PrintedCommand, ...]:
+    """Return ``commands`` with the checks that guard ``step``. ``view`` is the predicted view before the step."""
+    own = _add_own_checks(step, view, commands)
     guarded = add_leader_file_checks(step, view, own, find_serving_pods(view))
     if not (guarded and isinstance(step, safety_rules.LOCK_FREE.steps)):
         return guarded
-    return (_tag_safety_rule(lock_free.print_check(view)), *guarded)
+    return (lock_free.print_check(view), *guarded)
 
 
-def check_client_ports(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
-    """Yield a check that clients can connect to the running members, except those at ``old_addresses``."""
-    return map(_tag_safety_rule, client_ports.print_check(view, old_addresses))
-
-
-def check_remaining_members(view: ClusterView, old_addresses: Collection[str]) -> Iterator[str]:
+def check_remaining_members(view: ClusterView, old_addresses: Collection[str]) -> Iterator[RuleCheck]:
     """Yield the checks of the client ports and the disk space of the members, except those at ``old_addresses``."""
-    yield from check_client_ports(view, old_addresses)
-    yield from map(_tag_safety_rule, disk_space.print_check(view, old_addresses))
+    yield from client_ports.print_check(view, old_addresses)
+    yield from disk_space.print_check(view, old_addresses)
 
 
-def _tag_safety_rule(line: str) -> str:
-    """Add the tag of the :class:`SafetyRule` to the printed check of a precondition."""
-    precondition = find_tag(line, Precondition)
-    if precondition is None:
-        return line
-    return tag(line, safety_rules.RULES_BY_ID[precondition.id])
-
-
-def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> tuple[str, ...]:
+def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[PrintedCommand]) -> tuple[PrintedCommand, ...]:
     match step:
         case steps.RollNextPod():
             return tuple(_guard_roll(step, view, commands))
@@ -87,16 +71,16 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[str]) -> t
         case steps.Remove():
             return tuple(_guard_kick(step, view, commands))
         case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
-            return (resume_updated.print_check(view, commands),)
+            return (resume_updated.print_check(view, [str(command) for command in commands]),)
         case steps.AwaitVoter() if step.adds_member(view):
             pods = (replace(pod, ready=True) if pod.node == step.node else pod for pod in view.pods_of(CENTRAL))
-            return (*commands, *check_client_ports(with_central_pods(view, pods), ()))
+            return (*commands, *client_ports.print_check(with_central_pods(view, pods), ()))
         case steps.ConfirmAddresses():
             return (*commands, addresses_kept.print_check(view, step.value), *_build_final_checks(step, view))
     return (*_build_preconditions(step, view), *commands)
 
 
-def _build_final_checks(step: steps.ConfirmAddresses, view: ClusterView) -> Iterator[str]:
+def _build_final_checks(step: steps.ConfirmAddresses, view: ClusterView) -> Iterator[RuleCheck]:
     """Yield the checks of the members' labels and client ports, if ``step`` verifies the plan's final state."""
     # A missing label must not delay a kick, which restores the fault tolerance.
     if not isinstance(step, steps.ConfirmEnd):
@@ -105,10 +89,12 @@ def _build_final_checks(step: steps.ConfirmAddresses, view: ClusterView) -> Iter
     if not members:
         return
     yield node_labeled.print_final_check(view, members)
-    yield from check_client_ports(view, [node.address for node in view.nodes if node.address not in step.addresses])
+    yield from client_ports.print_check(
+        view, [node.address for node in view.nodes if node.address not in step.addresses]
+    )
 
 
-def _build_preconditions(step: Step, view: ClusterView) -> Iterator[str]:
+def _build_preconditions(step: Step, view: ClusterView) -> Iterator[PrintedCommand]:
     """Yield the checks of a step that needs them only before its own commands."""
     match step:
         case steps.MakeRoom():
@@ -153,7 +139,9 @@ def _find_unlisted_nodes(view: ClusterView, database: Database, stopping: Sequen
 # -- Checks that several steps share --
 
 
-def _check_pods_can_return(view: ClusterView, pods: Sequence[Pod], tolerated: Iterable[str] = ()) -> Iterator[str]:
+def _check_pods_can_return(
+    view: ClusterView, pods: Sequence[Pod], tolerated: Iterable[str] = ()
+) -> Iterator[RuleCheck]:
     """Yield the checks that the replacements of ``pods`` can be scheduled and can start.
 
     The nodes in ``tolerated`` may have the label or not. Pods that are not meant to return need no checks.
@@ -181,7 +169,7 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     return check_commands.move_leader_off(view, nodes, database, names, incomplete if incomplete != names else ())
 
 
-def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[str]:
+def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[RuleCheck]:
     """Yield the transfers that keep both leaders listed, and off the ``stopping`` pods unless those have stopped."""
     if has_stopped and can_transfer_stop_leader(view):
         return  # A second member could stop while the first one is down.
@@ -192,10 +180,10 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
                 purpose = f"move the leader of {database} off {' and '.join(nodes)}"
                 if check_commands.STOP_PREFIX in command:
                     purpose += ", and stop if this prints STOP"
-                yield tag(describe_check(safety_rules.LEADERS_LISTED, command, purpose), TransferLoop(tuple(nodes)))
+                yield TransferLoop(safety_rules.LEADERS_LISTED.id, command, clean(purpose), nodes=tuple(nodes))
 
 
-def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str]:
+def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[RuleCheck]:
     """Yield a check that no election has undone the transfers, if a later transfer could cost quorum."""
     nodes = _find_unlisted_nodes(view, Database.NB, stopping)
     if not (stopping and nodes and is_release_known_to_be_affected(view) and move_leader_off(view, nodes, Database.NB)):
@@ -206,7 +194,7 @@ def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[str
     yield format_test(safety_rules.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
 
 
-def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[str]:
+def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[RuleCheck]:
     for database in DATABASES:
         command = command_lines.transfer_leadership(view, pod.name, database)
         yield describe_check(safety_rules.LEADER_MOVED, command, f"move the leader of {database} off {pod.node}")
@@ -215,7 +203,9 @@ def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[str]:
 # -- The checks of each step --
 
 
-def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[str]) -> Iterator[str]:
+def _guard_roll(
+    step: steps.RollNextPod, view: ClusterView, commands: Sequence[PrintedCommand]
+) -> Iterator[PrintedCommand]:
     """Yield the commands that replace one pod. Health is checked twice, because checking a file can take a minute."""
     central = view.workload(CENTRAL)
     victim = rollout_order.next_victim(view, central) if central is not None else None
@@ -228,7 +218,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
     candidates = [pod for pod in candidates if pod.address != step.leaver]
     old_addresses = [step.leaver, *(node.address for node in view.nodes if node.name == step.last)]
     preparations = [
-        *(() if step.newcomer else check_client_ports(view, old_addresses)),
+        *(() if step.newcomer else client_ports.print_check(view, old_addresses)),
         *disk_space.print_check(view, old_addresses),
         *_check_pods_can_return(view, candidates, filter(None, (step.last,))),
         *(remaining_files.print_check(view, step.leaver) if step.leaver else ()),
@@ -237,10 +227,11 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
     ]
     yield from [*waits, *preparations] if preparations else ()
     for command in commands:
-        if find_tag(command, PodDeletion) is None:
+        if not isinstance(command, PodDeletion):
             yield command
             continue
-        yield from (*waits, *_recheck_leaders(view, stopping), command)
+        yield from (*waits, *_recheck_leaders(view, stopping))
+        yield command
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
@@ -249,7 +240,7 @@ def _guard_roll(step: steps.RollNextPod, view: ClusterView, commands: Sequence[s
             yield from transfers
 
 
-def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterator[str]:
+def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterator[RuleCheck]:
     serving = find_serving_pods(view)
     listed = find_listed_nodes(view, (step.newcomer, "" if step.last else step.leaver))
     # NODE_IPS can list a new node that gets its pod only after this rollout.
@@ -268,7 +259,9 @@ def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterat
     return others_healthy.print_check(view, nodes, are_all_members=not has_others)
 
 
-def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Sequence[str]) -> Iterator[str]:
+def _guard_restarts(
+    step: steps.KeepPodForLast, view: ClusterView, commands: Sequence[PrintedCommand]
+) -> Iterator[PrintedCommand]:
     """Yield the commands that restart pods one at a time, as Kubernetes before 1.22 requires."""
     nodes = [*dict.fromkeys([*(pod.node for pod in find_serving_pods(view) if pod.node), step.node])]
     nodes += [node for node in find_listed_nodes(view) if node not in nodes and _is_member(view, node)]
@@ -279,8 +272,7 @@ def _guard_restarts(step: steps.KeepPodForLast, view: ClusterView, commands: Seq
     for command in commands:
         if command in first_transfers and can_transfer_stop_leader(view):
             yield from waits  # The transfer can already stop the pod that is about to be deleted.
-        deletion = find_tag(command, PodDeletion)
-        if deletion is not None and (pod := view.central_pod(deletion.node)) is not None:
+        if isinstance(command, PodDeletion) and (pod := view.central_pod(command.node)) is not None:
             yield from disk_space.print_check(view, [node.address for node in view.nodes if node.name == step.node])
             yield from (*waits, *_check_pods_can_return(view, [pod], (step.node,)), *waits)
         yield command
@@ -290,7 +282,7 @@ def _is_member(view: ClusterView, node: str) -> bool:
     return any(view.name_at(host) == node for host in health.all_member_hosts(view))
 
 
-def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[str]:
+def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[PrintedCommand]:
     central = view.workload(step.workload)
     victims = rollout_order.scale_in_victims(view, central) if central is not None else ()
     serving = find_serving_pods(view)
@@ -305,7 +297,7 @@ def _guard_make_room(step: steps.MakeRoom, view: ClusterView) -> Iterator[str]:
     yield from waits
 
 
-def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) -> Iterator[str]:
+def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[PrintedCommand]) -> Iterator[PrintedCommand]:
     """Yield the commands of a kick.
 
     After the kick from nb, the old node's pod fails its health check, which also stops its sb server. The kick from sb
@@ -318,7 +310,7 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[str]) 
     is_first_kick = step.database is Database.NB and step.address in health.member_hosts(view, Database.SB)
     if is_first_kick:
         if any(pod.address == step.address for pod in find_serving_pods(view)):
-            yield from check_client_ports(view, [step.address])
+            yield from client_ports.print_check(view, [step.address])
             yield from disk_space.print_check(view, [step.address])
         yield from remaining_files.print_check(view, step.address)
     if step.database is Database.NB:

@@ -12,20 +12,24 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures import safety_rules
+from harness.procedures.rules.printed import RuleCheck
 from harness.procedures.steps import RemoveStale, RestartPod, Step, command_lines
+from harness.procedures.steps.command_comments import StepCommand
 from harness.report.exports import check_commands
 from harness.util.quoting import clean
-from harness.util.tagged_text import find_tag, has_tag, tag
+
+PrintedCommand = StepCommand | RuleCheck
+"""A step's own command, or a check that an export adds. ``str()`` returns the line to print."""
 
 
-@dataclass(frozen=True)
-class TransferLoop:
-    """The tag of a command that waits for healthy members, and then asks any leader on ``nodes`` to transfer."""
+@dataclass(frozen=True, slots=True)
+class TransferLoop(RuleCheck):
+    """A command that waits for healthy members, and then asks any leader on ``nodes`` to transfer."""
 
     nodes: tuple[str, ...]
 
 
-def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequence[Database] = DATABASES) -> str:
+def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequence[Database] = DATABASES) -> RuleCheck:
     """Return the check of the files in ``pod``, which runs on ``node`` and may be asked to transfer leadership."""
     rule = safety_rules.FILES_INTACT
     problem = (
@@ -33,12 +37,12 @@ def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequen
         f"-> follow ovnswap explain {rule.id}"
     )
     test = check_commands.stop_unless(check_commands.are_files_intact(view, pod, databases), rule, problem)
-    return tag(f"{test}  # {rule.id}: check the database files on {clean(node)}, and stop if this prints STOP", rule)
+    return RuleCheck(rule.id, test, f"check the database files on {clean(node)}, and stop if this prints STOP")
 
 
 def add_leader_file_checks(
-    step: Step, view: ClusterView, commands: Sequence[str], serving: Sequence[Pod]
-) -> tuple[str, ...]:
+    step: Step, view: ClusterView, commands: Sequence[PrintedCommand], serving: Sequence[Pod]
+) -> tuple[PrintedCommand, ...]:
     """Return ``commands`` with a check of each leader or ``serving`` pod before its first transfer, if it has none."""
     if not can_transfer_stop_leader(view):
         return tuple(commands)
@@ -54,7 +58,7 @@ def add_leader_file_checks(
         unchecked = [pod for pod in senders if not _is_checked(view, pod, databases, guarded)]
         added = [check_leader_files(view, pod.name, pod.node or "", databases) for pod in unchecked]
         waits = [index for index, line in enumerate(guarded) if _is_health_wait(line)]
-        if added and waits and find_tag(command, TransferLoop) is None:
+        if added and waits and not isinstance(command, TransferLoop):
             # Repeat the latest wait after the checks, because checking a large file can take a minute.
             latest = waits[-1]
             guarded[latest:latest] = [guarded[latest], *added]
@@ -64,7 +68,7 @@ def add_leader_file_checks(
     return tuple(guarded)
 
 
-def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]) -> list[str]:
+def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]) -> list[PrintedCommand]:
     """Return the check of a leader to which a repair sends its own kick, because that kick makes it transfer."""
     if not isinstance(step, RemoveStale):
         return []
@@ -73,16 +77,17 @@ def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]
     return [check_leader_files(view, pod.name, step.node, (step.database,)) for pod in pods]
 
 
-def _may_transfer(view: ClusterView, pod: Pod, command: str) -> bool:
-    if (loop := find_tag(command, TransferLoop)) is not None:
-        return pod.node in loop.nodes
-    return any(command_lines.transfer_leadership(view, pod.name, database) in command for database in DATABASES)
+def _may_transfer(view: ClusterView, pod: Pod, command: PrintedCommand) -> bool:
+    if isinstance(command, TransferLoop):
+        return pod.node in command.nodes
+    return any(command_lines.transfer_leadership(view, pod.name, database) in str(command) for database in DATABASES)
 
 
-def _is_checked(view: ClusterView, pod: Pod, databases: Sequence[Database], commands: Sequence[str]) -> bool:
+def _is_checked(view: ClusterView, pod: Pod, databases: Sequence[Database], commands: Sequence[PrintedCommand]) -> bool:
     test = check_commands.are_files_intact(view, pod.name, databases)
-    return any(command.startswith(test) for command in commands)
+    return any(str(command).startswith(test) for command in commands)
 
 
-def _is_health_wait(command: str) -> bool:
-    return has_tag(command, safety_rules.OTHERS_HEALTHY, safety_rules.REPAIR_HEALTHY)
+def _is_health_wait(command: PrintedCommand) -> bool:
+    health_rules = (safety_rules.OTHERS_HEALTHY.id, safety_rules.REPAIR_HEALTHY.id)
+    return isinstance(command, RuleCheck) and command.rule_id in health_rules

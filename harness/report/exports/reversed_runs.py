@@ -14,7 +14,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.steps import ConfirmEnd, Step
-from harness.procedures.steps.command_comments import CommentKind, with_comment
+from harness.procedures.steps.command_comments import CommentedCommand, CommentKind
 from harness.util.quoting import word
 
 
@@ -28,7 +28,7 @@ def find_closing_step(steps: Sequence[Step], view: ClusterView) -> int | None:
     return next((index for index, step in enumerate(steps) if not (step.read_only or step.on_node)), None)
 
 
-def format_closing_command(steps: Sequence[Step], view: ClusterView) -> str:
+def format_closing_command(steps: Sequence[Step], view: ClusterView) -> CommentedCommand:
     """Return a command that closes each open run which removes a final member, or adds a node that the plan removes.
 
     A cluster file does not contain the records, so the command selects them when it runs. A run of a user's procedure
@@ -49,7 +49,7 @@ def format_closing_command(steps: Sequence[Step], view: ClusterView) -> str:
         f"""closed=$(printf '%s\\n' "$runs" | sed -E {word(edit)}) && """
         f'{{ [ "$closed" = "$runs" ] || kubectl annotate {lease} --overwrite "{run_record.ANNOTATION}=$closed"; }}'
     )
-    return with_comment(command, "close a stopped run that this plan reverses", CommentKind.REMARK)
+    return CommentedCommand(command, "close a stopped run that this plan reverses", CommentKind.REMARK)
 
 
 def _format_names(view: ClusterView, hosts: Iterable[str]) -> str:

@@ -115,7 +115,7 @@ def test_exports_pass_only_if_node_with_full_disk_is_accepted(accepted: str, pas
     lab = create_lab()
     fill_disk(lab, A)
     value = f"low-disk-space:{accepted}"
-    (printed,) = disk_space.print_check(replace(lab.view(), accepted=(parse_acceptance(value),)), [])
+    (printed,) = map(str, disk_space.print_check(replace(lab.view(), accepted=(parse_acceptance(value),)), []))
     assert (run_command(lab, printed).code == 0) is passes
     script = f"{required_functions(['low_disk_space'])}\nns=kube-system OVNSWAP_ACCEPT_FINDING={value}\nlow_disk_space"
     assert (run_command(lab, script).code == 0) is passes
@@ -123,7 +123,7 @@ def test_exports_pass_only_if_node_with_full_disk_is_accepted(accepted: str, pas
 
 def test_exports_only_warn_if_check_cannot_run() -> None:
     lab = create_lab()
-    (printed,) = disk_space.print_check(lab.view(), [])
+    (printed,) = map(str, disk_space.print_check(lab.view(), []))
     assert lab.inject(Fault(FaultKind.KUBELET_STOP, (A,)))
     for command in (printed, f"{required_functions(['low_disk_space'])}\nns=kube-system\nlow_disk_space 2>&1"):
         result = run_command(lab, command)

@@ -117,7 +117,7 @@ def test_closing_command_changes_only_open_runs_that_plan_reverses(trial, operat
         RunRecord("8", "remove", f"{old}0", state=STOPPED),
     ]
     trial.lab.notes.append(run_record.dump([*others[:2], *reversed_runs, *others[2:]]))
-    assert run_command(trial.lab, format_closing_command(plan_reverse(trial).steps, trial.lab.view())).code == 0
+    assert run_command(trial.lab, str(format_closing_command(plan_reverse(trial).steps, trial.lab.view()))).code == 0
     records = run_record.load(trial.lab.notes[-1])
     assert [record.run_id for record in records if record.state == ABORTED] == ["1", "2", "3"]
     assert [record for record in records if record.state != ABORTED] == others

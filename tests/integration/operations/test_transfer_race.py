@@ -20,13 +20,13 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
-from harness.procedures.safety_rules import OTHERS_HEALTHY, SafetyRule
+from harness.procedures.rules.printed import RuleCheck
+from harness.procedures.safety_rules import OTHERS_HEALTHY
 from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.leadership import request_transfer
 from harness.report.exports.guarded_commands import add_checks
 from harness.report.plan_script import required_functions
 from harness.tape import Edit, Tape
-from harness.util.tagged_text import find_tag
 from tests.support.operations.operators import Operators
 from tests.support.truth.routes import ROUTES, Scenario, measure
 
@@ -151,9 +151,10 @@ def test_printed_restart_checks_health_before_transfer_that_can_stop_pod(release
     with closing(SimulatedExecutor(replace(CHART_V1, versions=versions))) as lab:
         view = lab.view()
     step = KeepPodForLast(C)
-    commands = add_checks(step, view, step.commands(view))
-    first_transfer = next(index for index, command in enumerate(commands) if "transfer-leadership" in command)
-    assert (find_tag(commands[first_transfer - 1], SafetyRule) is OTHERS_HEALTHY) is is_checked
+    commands = add_checks(step, view, step.build_commands(view))
+    first_transfer = next(index for index, command in enumerate(commands) if "transfer-leadership" in str(command))
+    previous = commands[first_transfer - 1]
+    assert (isinstance(previous, RuleCheck) and previous.rule_id == OTHERS_HEALTHY.id) is is_checked
 
 
 @pytest.mark.usefixtures("every_transfer_races")

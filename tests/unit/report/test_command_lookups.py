@@ -14,12 +14,11 @@ import pytest
 
 from harness.cluster import ClusterView, Fact
 from harness.procedures import documented, guarded
-from harness.procedures.safety_rules import RULES
-from harness.procedures.steps import ClearFiles, Label, Unlabel
+from harness.procedures.rules.printed import RuleCheck
+from harness.procedures.steps import ClearFiles, Label, Step, Unlabel
 from harness.procedures.steps.command_lines import on_node
-from harness.report.plan_commands import NODE_LABEL_TEMPLATE, rollback_commands, step_command_lines
+from harness.report.plan_commands import NODE_LABEL_TEMPLATE, build_step_commands, rollback_commands, step_command_lines
 from harness.report.plan_markdown import render_runbook
-from harness.util.tagged_text import has_tag
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
 
@@ -33,9 +32,9 @@ def view_without(*facts: Fact) -> ClusterView:
 def command_lines(view: ClusterView, kind: type) -> list[str]:
     """Return the commands of the steps of type ``kind`` in a replacement, without the checks of the safety rules."""
     steps = guarded.replace(view, C, D).steps
-    by_step = zip(steps, step_command_lines(steps, view), strict=True)
+    by_step = zip(steps, build_step_commands(steps, view), strict=True)
     every_line = [line for step, lines in by_step if isinstance(step, kind) for line in lines]
-    return [line for line in every_line if not has_tag(line, *RULES)]
+    return [str(line) for line in every_line if not isinstance(line, RuleCheck)]
 
 
 def test_commands_look_up_unknown_node_label_and_verify_labeled_nodes() -> None:
@@ -141,3 +140,19 @@ def test_commands_avoid_ko_plugin_outside_kube_system() -> None:
         assert not any("kubectl ko" in line for line in everything)
         assert any("-l ovn-nb-leader=true" in line and "cluster/status OVN_Northbound" in line for line in everything)
     assert any("cluster/kick OVN_Southbound" in line for line in everything)
+
+
+def test_no_built_in_step_hides_command_objects_by_overriding_commands() -> None:
+    """Exports would otherwise miss a pod deletion, and print it without the checks of the safety rules."""
+    kinds = [Step]
+    for kind in kinds:
+        kinds += [child for child in kind.__subclasses__() if child.__module__.startswith("harness.")]
+    with_objects = [kind for kind in kinds if kind.build_commands is not Step.build_commands]
+    assert with_objects
+    assert [kind for kind in with_objects if kind.commands is not Step.commands] == []
+
+
+def test_commands_of_step_are_plain_strings() -> None:
+    view = healthy(3, 1).view()
+    commands = [command for step in guarded.replace(view, C, D).steps for command in step.commands(view)]
+    assert {type(command) for command in commands} == {str}

@@ -66,7 +66,9 @@ def test_step_command_has_expected_target_or_duration(step, cluster, expected):
 
 def test_roll_command_waits_for_replacement_of_unscheduled_pod():
     view = healthy(3).put_pod(POD[C], node=None, ready=False).view()
-    assert "while ! kubectl get" in command_lines.roll_one_pod_commands(view, view.pods_of(CENTRAL)[2], None, "")[1]
+    assert "while ! kubectl get" in str(
+        command_lines.roll_one_pod_commands(view, view.pods_of(CENTRAL)[2], None, "")[1]
+    )
 
 
 @pytest.mark.parametrize(("ready", "pod"), [(True, POD[A]), (False, "<POD>")])
