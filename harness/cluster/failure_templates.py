@@ -3,8 +3,8 @@
 A rehearsal groups failed runs by their message, without these details. Each template both formats a message and
 recognizes it, so a change of wording does not affect the grouping.
 
-A tag (:mod:`harness.util.tagged_text`) cannot serve this purpose, because it is lost when the message is embedded in
-another one, such as a step's timeout error.
+A field cannot serve this purpose, because it is lost when the message is embedded in another one, such as a step's
+timeout error.
 """
 
 from __future__ import annotations

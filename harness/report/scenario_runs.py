@@ -66,7 +66,7 @@ class RunLog:
             "runs": list(map(asdict, self.runs)),
             "versions": list(map(asdict, self.versions)),
         }
-        plain: dict[str, Any] = json.loads(json.dumps(data))  # xdist rejects subclasses of str, such as tagged text.
+        plain: dict[str, Any] = json.loads(json.dumps(data))  # xdist rejects subclasses of str.
         return plain
 
     def extend(self, data: dict[str, Any]) -> None:

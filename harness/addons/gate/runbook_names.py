@@ -15,7 +15,6 @@ from harness.cluster import ClusterView
 from harness.cluster.recording import RecordedAttempt, Recording
 from harness.procedures.plan import Plan
 from harness.rehearsal.rebind import match_nodes
-from harness.util.tagged_text import keep_tags
 
 _NAME_OR_ADDRESS = re.compile(r"\w(?:[\w.-]*\w)?")
 
@@ -52,7 +51,7 @@ class RunbookNames:
         return cls(names, f"the replay uses the lab's nodes: {', '.join(roles)}")
 
     def rename_in_text(self, message: str) -> str:
-        return keep_tags(_NAME_OR_ADDRESS.sub(lambda match: self.names.get(match[0], match[0]), message), message)
+        return _NAME_OR_ADDRESS.sub(lambda match: self.names.get(match[0], match[0]), message)
 
     def rename_in_finding(self, finding: LintFinding) -> LintFinding:
         return replace(finding, seen=self.rename_in_text(finding.seen), fix=self.rename_in_text(finding.fix))
