@@ -119,7 +119,7 @@ class StateRecorder(RunRecorder):
     def __init__(self, case: Case, lab: LabExecutor) -> None:
         super().__init__()
         self._lab = lab
-        self._messages = single_run.role_abbreviations(case.wanted, lab.view())
+        self._messages = single_run.role_abbreviations(case.request, lab.view())
         self._step = 0
         self._terms: dict[Database, int] = {}
         self.states: dict[str, None] = {}
@@ -172,7 +172,7 @@ class _Search:
         )
         self.states: set[str] = set()
         self._singles = iter(singles)
-        self._nodes = sorted({hit.node for case in singles for hit in case.hits})
+        self._nodes = sorted({fault.node for case in singles for fault in case.planned_faults})
         self._faults = faults
         self._follow_ups: list[_FollowUps] = []
 
@@ -196,12 +196,12 @@ class _Search:
         """Record the states of a run, and queue follow-up cases if it reached new ones."""
         new = len({*summary.states} - self.states)
         self.states |= {*summary.states}
-        if new and len(summary.case.hits) == 1 and summary.elections:
+        if new and len(summary.case.planned_faults) == 1 and summary.elections:
             # Add a second fault at each election that followed the first fault.
-            first = summary.case.hits[0]
+            first = summary.case.planned_faults[0]
             steps = sorted({first.step, *(step for step in summary.elections if step > first.step)})
             each = product(steps, (Position.ELECTED,), self._faults, self._nodes)
-            cases = [replace(summary.case, hits=(first, PlannedFault(*second))) for second in each]
+            cases = [replace(summary.case, planned_faults=(first, PlannedFault(*second))) for second in each]
             self._follow_ups.append(_FollowUps(new, pseudorandom_order(cases)))
 
 
@@ -249,7 +249,7 @@ def main() -> int:
         return 1
     minimized = minimize(result.summary)
     print(f"violation: {result.summary.reasons[0]}")
-    print(f"minimized in {minimized.runs} runs to: {' '.join(map(str, minimized.case.hits))}")
+    print(f"minimized in {minimized.runs} runs to: {' '.join(map(str, minimized.case.planned_faults))}")
     print(f"schedule: {minimized.case.source}")
     print("\n".join(f"{event.at:8.1f} s  {event.text}" for event in minimized.summary.story), flush=True)
     if arguments.backend == "ovsdb":

@@ -35,7 +35,7 @@ class AlwaysListed(order_search.OrderSearch):
     def list_moves(self, state: order_search.ModelState) -> list[order_search.ModelStep]:
         moves = super().list_moves(state)
         everyone = state.nb | self.target_members
-        if state.held and everyone != state.listed and state.nb == state.sb:
+        if state.paused and everyone != state.listed and state.nb == state.sb:
             moves.append(
                 self._apply_command(
                     order_search.ModelCommand(order_search.CommandKind.LIST, everyone), state, listed=everyone

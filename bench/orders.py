@@ -30,7 +30,7 @@ def collect_runs(request: PlanRequest, spec: ClusterSpec, runs: int | None, jobs
     with patch.object(RehearsalTally, "add", record):
         rehearsal = rehearse(plan, cluster=spec, runs=runs, jobs=jobs)
     print(f"{request.quoted_arguments}: {rehearsal.tally.runs} runs, {rehearsal.fault_free_stall:g} s without a fault")
-    return [summary for summary in summaries if summary.case.hits and summary.verdict is not Verdict.VOID]
+    return [summary for summary in summaries if summary.case.planned_faults and summary.verdict is not Verdict.VOID]
 
 
 def is_lasting(summary: RunSummary) -> bool:
@@ -47,13 +47,13 @@ def print_counts(summaries: list[RunSummary]) -> None:
         "lost rows": [run for run in summaries if any(found.invariant == "S17" for found in run.violations)],
     }
     for name, runs in groups.items():
-        faults = Counter(run.case.hits[0].trouble for run in runs).most_common()
+        faults = Counter(run.case.planned_faults[0].fault_name for run in runs).most_common()
         print(f"  {name}: {len(runs)} of {len(summaries)}", *(f"{fault}={count}" for fault, count in faults))
     for run in groups["failed"]:
-        print(f"  failure: {run.case.hits[0]}: {run.reasons[0]}")
+        print(f"  failure: {run.case.planned_faults[0]}: {run.reasons[0]}")
     healed = (run for run in summaries if run.verdict is not Verdict.LAID and not is_lasting(run))
     worst = max(healed, key=lambda run: max(run.stalls))
-    print(f"  worst stall with a fault: {max(worst.stalls):g} s ({worst.case.hits[0]})", flush=True)
+    print(f"  worst stall with a fault: {max(worst.stalls):g} s ({worst.case.planned_faults[0]})", flush=True)
 
 
 def main() -> None:

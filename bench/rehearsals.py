@@ -48,7 +48,8 @@ def measured(request, cases, tally, *rest):
     some = [each[(2 * n + 1) * runs // (2 * count)] for n in range(count)]
     once.append(cpu())
     tries(request, dataclasses.replace(cases, each=some, total=count), tally, *rest)
-    harmful = [group.shortest_run.case.hits[0] for group in tally.failures]
+    field = "planned_faults" if hasattr(request.case, "planned_faults") else "hits"  # Its name in earlier releases.
+    harmful = [getattr(group.shortest_run.case, field)[0] for group in tally.failures]
     print(sum(once) + (cpu() - sum(once)) * runs / count, runs, *harmful, flush=True)
     os._exit(0)
 

@@ -38,7 +38,7 @@ from harness.rehearsal import campaign, determinism, statistics
 runs, add = [], statistics.RehearsalTally.add
 
 def record_run(tally, summary):
-    runs.append([" ".join(map(str, summary.case.hits)), summary.verdict.value, summary.digest])
+    runs.append([" ".join(map(str, summary.case.planned_faults)), summary.verdict.value, summary.digest])
     add(tally, summary)
 
 def record_result(*_):

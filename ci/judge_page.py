@@ -98,7 +98,9 @@ def measure_procedures(size: int, max_runs: int, jobs: int) -> None:
         sample = f"a sample of {measurement.tally.runs}" if measurement.tally.runs < len(measurement.plans) else ""
         row = build_row(single_run.run(measurement.case, tell=True), measurement.tally, len(measurement.plans), sample)
         row["longestSurvivedStall"] = serialize_stall(measurement.longest_stall)
-        row["sample"] = {str(case.hits[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]}
+        row["sample"] = {
+            str(case.planned_faults[0]): summarize(single_run.run(case)) for case in measurement.tried[:STORED_RUNS]
+        }
         row["defaultFaults"] = list(FAULTS)
         save_row(row)
 
@@ -113,7 +115,7 @@ def run_cases(procedures: Sequence[ProcedureMeasurement], jobs: int) -> None:
     for measurement in procedures:
         for summary in islice(summaries, len(measurement.tried)):
             measurement.add(controls.attribute_failure(summary))
-        request, now = measurement.case.wanted, time.monotonic()
+        request, now = measurement.case.request, time.monotonic()
         print_progress(
             f"{request.procedure} {request.verb}, {identify_case(measurement.case)['nodes']} nodes",
             [measurement],
@@ -164,7 +166,7 @@ def row_key(stored: Mapping[str, object]) -> tuple[object, ...]:
 
 
 def identify_case(case: Case) -> dict[str, object]:
-    request = case.wanted
+    request = case.request
     return {"procedure": request.procedure, "verb": request.verb, "nodes": case.spec.members + (request.verb == "add")}
 
 
@@ -173,10 +175,10 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
     counted = tally.runs - tally.verdicts[Verdict.VOID]
     case = baseline.case
     return {
-        "procedure": case.wanted.procedure,
+        "procedure": case.request.procedure,
         "subject": subject(case),
-        "verb": case.wanted.verb,
-        "nodes": case.spec.members + (case.wanted.verb == "add"),
+        "verb": case.request.verb,
+        "nodes": case.spec.members + (case.request.verb == "add"),
         "versions": case.spec.versions.options(),
         "survived": counted - tally.failed_runs - tally.verdicts[Verdict.LAID],
         "laid": tally.verdicts[Verdict.LAID],
@@ -216,7 +218,7 @@ def serialize_stall(run: RunSummary | None) -> dict[str, object] | None:
         return None
     return {
         "seconds": round(max(run.stalls)),
-        "fault": run.case.hits[0].trouble,
+        "fault": run.case.planned_faults[0].fault_name,
         "replay": replay_command(run.case, ReplayArguments(subject(run.case))),
     }
 
@@ -226,7 +228,8 @@ def repeat_stored_runs(row: Mapping[str, Any]) -> tuple[dict[str, object], dict[
     cases = build_cases(parse_versions(row["versions"]))
     (case,) = (case for case in cases if row_key(identify_case(case)) == row_key(row))
     sample: dict[str, object] = {
-        fault: summarize(single_run.run(replace(case, hits=(PlannedFault.parse(fault),)))) for fault in row["sample"]
+        fault: summarize(single_run.run(replace(case, planned_faults=(PlannedFault.parse(fault),))))
+        for fault in row["sample"]
     }
     return summarize(single_run.run(case, tell=True)), sample
 

@@ -66,7 +66,9 @@ class MutantResult:
         match = next((cluster for cluster in clusters if cluster.name == self.on), None)
         if match is None:
             raise BadInput(f"mutation test cluster {self.on!r} not found", todo="run make mutants to update the record")
-        return replace(match.case, hits=tuple(PlannedFault.parse(text) for text in self.faults), seed=self.seed)
+        return replace(
+            match.case, planned_faults=tuple(PlannedFault.parse(text) for text in self.faults), seed=self.seed
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +152,7 @@ def record_from_score(score: MutationScore, cpu: float) -> SubjectRecord:
     mutants = {}
     for outcome in score.results:
         run = (
-            (outcome.cluster_name, (*map(str, outcome.case.hits),), outcome.case.seed)
+            (outcome.cluster_name, (*map(str, outcome.case.planned_faults),), outcome.case.seed)
             if outcome.outcome in (RUN, MONITOR) and not score.run_limit
             else ()
         )

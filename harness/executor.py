@@ -273,7 +273,7 @@ class LabExecutor(Executor, Protocol):
     def fired(self) -> tuple[tuple[float, Fault, bool], ...]:
         """Return (time, fault, whether it had an effect) for every fault injected so far."""
 
-    def felt(self, fault: Fault) -> int:
+    def count_fault_effects(self, fault: Fault) -> int:
         """Count how often a fault with a delayed effect, such as a full disk, has affected its nodes."""
 
     # -- read the evidence for the properties -------------------------------------------------------------------
@@ -296,10 +296,10 @@ class LabExecutor(Executor, Protocol):
         The first call returns all records. The result is empty if the backend cannot read the files.
         """
 
-    def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
+    def subscribe_to_messages(self, listen: Callable[[RecordedMessage], None]) -> bool:
         """Call ``listen`` for every future message between servers. Return False if the backend cannot do this."""
 
-    def told(self) -> Sequence[CheckerAction]:
+    def list_events(self) -> Sequence[CheckerAction]:
         """Return each known action of a leader checker that a cluster view does not show."""
 
     def pod_stops(self) -> Sequence[PodStop] | None:

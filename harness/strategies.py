@@ -99,15 +99,15 @@ def planned_faults(
     """Generate a fault at one of the first ``steps`` steps. It is not injected if the run does not reach that step."""
     nodes = spec.node_names()
 
-    def hit(step: int, position: Position, fault: NamedFault, node: int) -> PlannedFault:
-        if fault.hands is None:
+    def build_fault(step: int, position: Position, fault: NamedFault, node: int) -> PlannedFault:
+        if fault.operator_fault is None:
             return PlannedFault(step, position, fault.name, nodes[node])
         return PlannedFault(step, Position.BEFORE if position is Position.ELECTED else position, fault.name)
 
     # Most steps never lower the fault tolerance, so a fault that waits for that would rarely be injected.
     positions = [position for position in Position if position is not Position.TOLERANCE]
     injection_points = st.integers(1, steps), st.sampled_from(positions)
-    return st.builds(hit, *injection_points, st.sampled_from(tuple(faults)), st.integers(0, len(nodes) - 1))
+    return st.builds(build_fault, *injection_points, st.sampled_from(tuple(faults)), st.integers(0, len(nodes) - 1))
 
 
 def cases(

@@ -223,11 +223,11 @@ def test_partition_between_two_members_does_not_disconnect_third_member(three: L
 def test_delay_on_leader_links_slows_writes(three: LabExecutor) -> None:
     executor = require_faults(three, FaultKind.DELAY)
     delay = Fault(FaultKind.DELAY, (support.leader(executor, Database.NB),))
-    before = executor.felt(delay)
+    before = executor.count_fault_effects(delay)
     assert executor.inject(delay)
     assert not executor.inject(delay)
     client = start_writing(executor, 4)
-    assert executor.felt(delay) > before
+    assert executor.count_fault_effects(delay) > before
     assert client.stop().longest_stall(Database.NB) >= 2 * LINKS_LATE
     assert executor.inject(Fault(FaultKind.HEAL))
     support.wait_until_healthy(executor)
@@ -237,10 +237,10 @@ def test_delay_on_leader_links_slows_writes(three: LabExecutor) -> None:
 def test_writes_commit_despite_packet_loss_or_reordering(three: LabExecutor, kind: FaultKind) -> None:
     executor = require_faults(three, kind)
     fault = Fault(kind, (support.leader(executor, Database.NB),))
-    before = executor.felt(fault)
+    before = executor.count_fault_effects(fault)
     assert executor.inject(fault)
     client = start_writing(executor, 6)
-    assert executor.felt(fault) > before
+    assert executor.count_fault_effects(fault) > before
     assert executor.inject(Fault(FaultKind.HEAL))
     assert not executor.inject(Fault(FaultKind.HEAL))
     support.wait_until_healthy(executor)
@@ -273,9 +273,9 @@ def test_follower_recovers_after_its_disk_loses_acknowledged_writes(three: LabEx
     assert three.inject(fault)
     assert not three.inject(fault)
     client = start_writing(three, 3)
-    assert three.felt(fault) == 0, "no write should be lost before the power fails"
+    assert three.count_fault_effects(fault) == 0, "no write should be lost before the power fails"
     assert three.inject(Fault(FaultKind.NODE_DOWN, (node,)))
-    assert three.felt(fault) > 0
+    assert three.count_fault_effects(fault) > 0
     assert three.inject(Fault(FaultKind.NODE_UP, (node,)))
     assert three.inject(Fault(FaultKind.MEND, (node,)))
     support.wait_until_healthy(three)
@@ -297,7 +297,7 @@ def test_leader_with_full_disk_fails_and_is_replaced(three: LabExecutor) -> None
         return "unknown cluster" in report.error or (report.status is not None and report.status.status == "failed")
 
     three.wait(has_failed, TIMEOUT, "the leader to fail")
-    assert three.felt(full) > 0
+    assert three.count_fault_effects(full) > 0
     three.wait(lambda: support.leader(three, Database.NB) != node, TIMEOUT, "a new leader")
     assert three.inject(Fault(FaultKind.MEND, (node,)))
     support.wait_until_healthy(three)
@@ -312,7 +312,7 @@ def test_follower_with_full_disk_does_not_count_towards_quorum(three: LabExecuto
     full = Fault(FaultKind.DISK_FULL, (node,))
     assert three.inject(full)
     client = start_writing(three, 3)
-    assert three.felt(full) > 0
+    assert three.count_fault_effects(full) > 0
     status = three.status(Database.NB, node).status
     assert status is not None
     assert (status.status, status.has_leader) == ("cluster member", True)
@@ -357,7 +357,7 @@ def test_slow_disks_on_both_followers_slow_writes(three: LabExecutor) -> None:
     assert executor.inject(slow)
     assert not executor.inject(slow)
     client = start_writing(executor, 4)
-    assert executor.felt(slow) > 0
+    assert executor.count_fault_effects(slow) > 0
     assert client.stop().longest_stall(Database.NB) >= SYNCS_LATE
     assert executor.inject(Fault(FaultKind.MEND, followers))
     support.wait_until_healthy(executor)
@@ -381,10 +381,10 @@ def test_slow_start_delays_pod_recovery(three: LabExecutor) -> None:
     node = support.labelled_nodes(three)[2]
     slow = Fault(FaultKind.SLOW_START, (node,))
     assert three.inject(slow)
-    assert three.felt(slow) == 0, "the fault should have no effect until a container starts"
+    assert three.count_fault_effects(slow) == 0, "the fault should have no effect until a container starts"
     assert three.inject(Fault(FaultKind.CRASH, (node,)))
     crashed = three.now()
-    three.wait(lambda: three.felt(slow) > 0, TIMEOUT, "the kubelet to restart the container")
+    three.wait(lambda: three.count_fault_effects(slow) > 0, TIMEOUT, "the kubelet to restart the container")
     three.wait(lambda: not health.all_problems(three.view()), TIMEOUT + STARTS_LATE, "the cluster to be healthy")
     assert three.now() - crashed >= STARTS_LATE
     assert three.inject(Fault(FaultKind.MEND, (node,)))
@@ -402,7 +402,7 @@ def test_false_probe_failure_makes_healthy_pod_not_ready(three: LabExecutor) -> 
     fault = Fault(FaultKind.SAYS_UNREADY, (node,))
     assert three.inject(fault)
     three.wait(lambda: not pod_is_ready(three, node), TIMEOUT, "the pod to be NotReady")
-    assert three.felt(fault) > 0
+    assert three.count_fault_effects(fault) > 0
     status = three.status(Database.NB, node).status
     assert status is not None
     assert status.has_leader, "the server should still be healthy"
@@ -416,7 +416,11 @@ def test_false_probe_success_keeps_unhealthy_pod_ready(three: LabExecutor) -> No
     fault = Fault(FaultKind.SAYS_READY, (node,))
     assert three.inject(fault)
     assert three.inject(Fault(FaultKind.PAUSE, tuple(others)))
-    three.wait(lambda: three.felt(fault) >= 3, TIMEOUT, "three false probe results, which is the failure threshold")
+    three.wait(
+        lambda: three.count_fault_effects(fault) >= 3,
+        TIMEOUT,
+        "three false probe results, which is the failure threshold",
+    )
     assert pod_is_ready(three, node), "the pod should stay Ready although its servers have no leader"
     assert three.inject(Fault(FaultKind.RESUME, tuple(others)))
     assert three.inject(Fault(FaultKind.MEND, (node,)))

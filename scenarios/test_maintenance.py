@@ -50,7 +50,7 @@ PROBLEMS = [
 def reboot_all(cluster: LabExecutor, conditions: Reboots, *, uses_check: bool) -> float:
     """Reboot every member while a client writes, and return the longest write stall in seconds."""
     client = cluster.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     for index, name in enumerate(scenario.labelled_nodes(cluster)):
         if uses_check:
             cluster.wait(lambda name=name: scenario.may_stop(cluster, name), TIMEOUT, f"{name} to be allowed to stop")

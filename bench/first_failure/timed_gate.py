@@ -33,7 +33,7 @@ def main() -> None:
     def create_watched(self: StageRunner, stages: Any, settings: Any, _: Any, *rest: Any, **options: Any) -> None:
         def watch(stage: str, runs: int, failed: int) -> None:
             if failed:
-                report(stage, runs, " ".join(map(str, self.all_runs[-1][2].case.hits)))
+                report(stage, runs, " ".join(map(str, self.all_runs[-1][2].case.planned_faults)))
 
         create(self, stages, settings, watch, *rest, **options)
 

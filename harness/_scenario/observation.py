@@ -221,7 +221,9 @@ def _explain_error(session: ScenarioExecutor, error: Exception, *, is_own_code: 
 
 
 def _read_lab_events(session: ScenarioExecutor) -> tuple[tuple[float, str], ...]:
-    return tuple((action.at, action.description) for action in session.told() if action.at >= session.trace.started)
+    return tuple(
+        (action.at, action.description) for action in session.list_events() if action.at >= session.trace.started
+    )
 
 
 def _record_metrics(session: ScenarioExecutor, conditions: RunConditions, history: History) -> None:

@@ -29,7 +29,7 @@ def add_export(case: Case, selected: SelectedRunbook, backend: str) -> Case:
     original, lines = saved
     plan = original
     if selected.node:
-        with closing(open_lab(Case(case.wanted, case.spec))) as lab:
+        with closing(open_lab(Case(case.request, case.spec))) as lab:
             plan = translate_plan(original, lab.view(), selected.node)
     text = selected.content.decode()
     return replace(case, export=ExportedText(selected.name, text, original, lines, plan, case.spec.members))

@@ -69,7 +69,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, *, keep: bool) -> E
     _validate_options(options)
     _validate_case(request.case)
     fault_types = _select_fault_types(request)
-    campaign.check_plan(replace(request, case=replace(request.case, hits=())))
+    campaign.check_plan(replace(request, case=replace(request.case, planned_faults=())))
     executors.require(BACKEND)
     control_planes = lifecycle.choose_control_planes(print_message)
     predictions = _choose_cases(request, options, fault_types, control_planes)
@@ -111,9 +111,9 @@ def _validate_options(options: RehearseOptions) -> None:
 
 
 def _validate_case(case: Case) -> None:
-    if case.wanted.procedure == ProcedureName.RUNBOOK:
+    if case.request.procedure == ProcedureName.RUNBOOK:
         raise BadInput("a runbook cannot be rehearsed on kind", todo=USE_OTHER_BACKEND)
-    if case.wanted.verb == PlanVerb.RESTORE:
+    if case.request.verb == PlanVerb.RESTORE:
         why = "the backup belongs to another installation"
         raise BadInput("a restore cannot be rehearsed on kind", why=why, todo=USE_OTHER_BACKEND)
     if (required := len(binding.list_required_nodes(case))) > MAX_NODES:
@@ -125,13 +125,13 @@ def _validate_case(case: Case) -> None:
     for name, node in case.spec.begin:
         if name in UNSUPPORTED_INITIAL_FAULTS or not INITIAL_FAULTS[name].kinds <= SUPPORTED_FAULTS:
             raise BadInput(f"kind cannot inject the initial fault {name}@{node}", todo="use --backend sim")
-    for fault in case.hits:
+    for fault in case.planned_faults:
         _validate_fault(fault, case.spec)
 
 
 def _validate_fault(fault: PlannedFault, spec: ClusterSpec) -> None:
-    if not get_fault(fault.trouble).kinds <= SUPPORTED_FAULTS:
-        raise BadInput(f"kind cannot inject {fault.trouble}", todo="choose another fault, or use --backend sim")
+    if not get_fault(fault.fault_name).kinds <= SUPPORTED_FAULTS:
+        raise BadInput(f"kind cannot inject {fault.fault_name}", todo="choose another fault, or use --backend sim")
     if fault.position is Position.ELECTED:
         raise BadInput(f"--at {fault}: kind cannot inject a fault at an election", todo="choose another position")
     if fault.node and fault.node not in (*spec.node_names(), *NODE_ROLES):
@@ -162,7 +162,7 @@ def _choose_cases(
         return bool(kinds & lifecycle.NODE_STOPPING_FAULTS) and any(node in critical_nodes for node in nodes)
 
     def is_allowed(fault: PlannedFault) -> bool:
-        return not stops_api_server(get_fault(fault.trouble).kinds, [fault.node])
+        return not stops_api_server(get_fault(fault.fault_name).kinds, [fault.node])
 
     if options.runs:
         candidates = selection.list_candidates(case, fault_types, options.runs, is_allowed)
@@ -184,7 +184,7 @@ def _choose_cases(
 
 def _predict_single_case(case: Case) -> Prediction:
     step_count = len(runs.simulate_steps(case))
-    for fault in case.hits:
+    for fault in case.planned_faults:
         if not 1 <= fault.step <= step_count:
             todo = f"choose a step from 1 to {step_count}"
             raise BadInput(f"--at {fault}: the plan has no step {fault.step}", todo=todo)
@@ -284,7 +284,7 @@ def _run_cases(
         progress.node_names,
         len(predictions),
         comparisons,
-        request.words,
+        request.replay_arguments,
         versions=progress.versions,
     )
     if options.form == "json":

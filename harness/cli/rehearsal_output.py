@@ -69,7 +69,7 @@ class RehearseOptions(OptionGroup):
     report: Path | None
     details: bool
     no_faults: bool
-    hits: tuple[str, ...]
+    fault_arguments: tuple[str, ...]
     jobs: int | None
     time_budget: str | None
     at_least: str | None
@@ -86,7 +86,7 @@ class RehearseOptions(OptionGroup):
 
     @property
     def is_one_run(self) -> bool:
-        return bool(self.hits or self.no_faults or self.replay_schedule)
+        return bool(self.fault_arguments or self.no_faults or self.replay_schedule)
 
 
 def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin = UNKNOWN_ORIGIN) -> ExitCode:
@@ -225,7 +225,7 @@ def check_nodes(saved_plan: Plan, case: Case) -> None:
     """
     with closing(open_lab(case)) as lab:
         check_targets(saved_plan, lab.view())
-        is_same_plan = build_plan(case.wanted, lab.view(), lab.files).digest == saved_plan.digest
+        is_same_plan = build_plan(case.request, lab.view(), lab.files).digest == saved_plan.digest
     if not is_same_plan:
         print_message("note: the saved plan does not match this lab, so this run uses a new plan for the same change")
 
@@ -249,7 +249,7 @@ def _write_reports(
         return
     fields = receipt.build_receipt(
         *(rehearsal.case, rehearsal.digest, rehearsal.tally, rehearsal.total, rehearsal.cells, rehearsal.stopped),
-        faults=rehearsal.troubles,
+        faults=rehearsal.fault_names,
         backend=rehearsal.backend,
         schedules=rehearsal.schedules,
         pairs=rehearsal.pairs,
@@ -263,7 +263,7 @@ def _write_reports(
         for failing in rehearsal.tally.failures[:MAX_TRACED_FAILURES] if rehearsal.backend == "sim" else ():
             recordings.append(single_run.run_recorded(failing.shortest_run.case)[1])
     with closing(open_lab(rehearsal.case)) as lab:
-        steps = build_plan(rehearsal.case.wanted, lab.view(), lab.files).steps
+        steps = build_plan(rehearsal.case.request, lab.view(), lab.files).steps
     try:
         write_atomically(
             directory / "report.txt", "\n".join([*rehearsal_lines(rehearsal), "", *step_lines(rehearsal, steps)]) + "\n"

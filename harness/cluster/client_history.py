@@ -130,8 +130,8 @@ class History:
 class Client(Protocol):
     """A running client workload."""
 
-    def start(self, *, sparing: bool = False) -> None:
-        """Start writing. With ``sparing``, the client may skip writes that are certain to succeed."""
+    def start(self, *, skips_idle_writes: bool = False) -> None:
+        """Start writing. With ``skips_idle_writes``, the client may skip writes that are certain to succeed."""
 
     def write_now(self) -> None:
         """Send a real write as soon as possible, instead of pausing or skipping it."""

@@ -100,7 +100,7 @@ class FaultProperties:
     is_latent: bool = False
     """Whether the fault has no immediate effect, and only affects later operations such as disk writes.
 
-    ``LabExecutor.felt`` counts the operations that such a fault has affected.
+    ``LabExecutor.count_fault_effects`` counts the operations that such a fault has affected.
     """
     loses_acknowledged_data: bool = False
     """Whether a server may lose data that it has acknowledged."""

@@ -153,9 +153,9 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
     updated, ready, available, current = (status.get(name, 0) for name in names)
     main = container_named(spec["template"]["spec"], container)
     saved, min_ready_seconds = saved_fields.read_trusted(item), spec.get("minReadySeconds", 0)
-    # Plans and advice treat a held rollout like a paused one, because neither finishes by itself.
-    is_held = not daemon and rollout_hold.is_held(spec)
-    if is_held:
+    # Plans and advice treat a rollout that minReadySeconds delays like a paused one, because neither finishes.
+    is_delayed = not daemon and rollout_hold.is_delayed(spec)
+    if is_delayed:
         min_ready_seconds = saved.get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     return Workload(
         kind=kind,
@@ -167,7 +167,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         ready=ready,
         available=available,
         current=current,
-        paused=is_held or bool(spec.get("paused", False)),
+        paused=is_delayed or bool(spec.get("paused", False)),
         min_ready_seconds=min_ready_seconds,
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
@@ -182,7 +182,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         other_addresses=read_other_addresses(spec["template"]["spec"], main["name"]),
         is_status_current=status.get("observedGeneration", -1) >= item["metadata"].get("generation", 0),
         helm=read_helm_annotations(item["metadata"]),
-        is_held=is_held,
+        is_held=is_delayed,
     )
 
 

@@ -85,23 +85,23 @@ class RecordedAttempt:
 class MarkKind(Enum):
     """The category of a timeline event: run progress, a fault, an operator action, a Raft event or a failure.
 
-    ``HANDS`` marks an operator action, and ``BAD`` marks a failure.
+    ``OPERATOR`` marks an operator action, and ``BAD`` marks a failure.
     """
 
     RUN = "run"
     FAULT = "fault"
-    HANDS = "operator"
+    OPERATOR = "operator"
     RAFT = "raft"
     BAD = "bad"
 
 
 @dataclass(frozen=True, slots=True)
 class TimelineEvent:
-    """An event on a run's timeline. ``at`` is its time, and ``words`` is its description."""
+    """An event on a run's timeline. ``at`` is its time."""
 
     at: float
     kind: MarkKind
-    words: str
+    description: str
     is_step_start: bool = False
 
 
@@ -109,14 +109,14 @@ class TimelineEvent:
 class RecordedMessage:
     """A Raft message from the server on the host ``source`` to the server on the host ``target``.
 
-    ``words`` describes the message. ``is_link_down`` means that the link was down when the message was sent.
+    ``is_link_down`` means that the link was down when the message was sent.
     """
 
     at: float
     database: Database
     source: str
     target: str
-    words: str
+    description: str
     is_link_down: bool = False
 
 

@@ -3,12 +3,12 @@
 The patch that resumes the rollout also sets ``minReadySeconds`` to a year. No new pod then counts as available, so
 ``maxUnavailable`` keeps Kubernetes from deleting another one. The patch that pauses the rollout restores the value.
 
-Only the first pod can be held. The new value also applies to the pods that were replaced earlier, so Kubernetes would
-count them as unavailable and delete no pod. A higher ``maxUnavailable`` would make up for them, but another client's
-change of the template could then stop several members together. The first pod matters most, because a replacement
-kicks the old member only after it.
+A rollout can be delayed only after its first pod. The new value also applies to the pods that were replaced earlier, so
+Kubernetes would count them as unavailable and delete no pod. A higher ``maxUnavailable`` would make up for them, but
+another client's change of the template could then stop several members together. The first pod matters most, because a
+replacement kicks the old member only after it.
 
-A held rollout must not be left unattended. Its new pod is unavailable, so a change of the template lets Kubernetes
+A delayed rollout must not be left unattended. Its new pod is unavailable, so a change of the template lets Kubernetes
 delete that pod at once, in addition to the pod that a scale-down deletes. A paused rollout ignores the template.
 """
 
@@ -45,8 +45,8 @@ def is_hold_requested() -> bool:
     return _is_requested.get()
 
 
-def is_held(spec: Mapping[str, Any]) -> bool:
-    """Check whether a Deployment with ``spec`` is resumed, and only the hold keeps its rollout from continuing."""
+def is_delayed(spec: Mapping[str, Any]) -> bool:
+    """Check whether a Deployment with ``spec`` is resumed, and only ``minReadySeconds`` delays its rollout."""
     return spec.get(saved_fields.MIN_READY_SECONDS) == HOLD_SECONDS and not spec.get("paused")
 
 
@@ -74,7 +74,7 @@ def build_hold_patch(progress_deadline: int) -> dict[str, Any]:
 
 
 def build_pause_patch(saved: Mapping[str, int]) -> dict[str, Any]:
-    """Return the patch that pauses a held rollout and ends the hold. ``saved`` has the Deployment's saved values."""
+    """Return the patch that pauses a delayed rollout. ``saved`` has the Deployment's saved values."""
     seconds = saved.get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     patch = saved_fields.build_patch(saved_fields.MIN_READY_SECONDS, seconds, HOLD_SECONDS, saved)
     return {**patch, "spec": {"paused": True, **patch["spec"]}}

@@ -56,8 +56,8 @@ class RunRecord:
 
     ``node`` and ``spare`` are the command's arguments, and ``at_once`` is the value of ``--ovs-batch-size``. ``who``
     is the user who started the run, on the machine ``host``. ``step`` has the form ``14/35 roll pod 2 of 4``. ``safe``
-    is True if the run is at a safe point, and ``said`` is the reason why it ended. ``members`` lists the ovn-central
-    nodes before the run. ``backups`` lists the backup files that the run created on ``host``.
+    is True if the run is at a safe point, and ``stop_reason`` is the reason why it ended. ``members`` lists the
+    ovn-central nodes before the run. ``backups`` lists the backup files that the run created on ``host``.
     """
 
     run_id: str = field(metadata={_KEY: "run_id"})
@@ -78,13 +78,13 @@ class RunRecord:
     state: str = _stored("state", default=RUNNING)
     step: str = _stored("step", default="")
     safe: bool = _stored("safe", default=False)
-    said: str = _stored("said", default="")
+    stop_reason: str = _stored("said", default="")
     backups: tuple[str, ...] = _stored("backups", default=())
     gone: tuple[str, ...] = _stored("gone", default=())
     """The members that a recovery treats as permanently lost."""
     from_kubernetes: bool = _stored("from_kubernetes", default=False)
     """Whether the removal also removes the node from Kubernetes."""
-    mend: bool = _stored("mend", default=False)
+    reconcile: bool = _stored("mend", default=False)
     """Whether the run also fixes inconsistencies left by an incomplete change."""
     back: bool = _stored("back", default=False)
     """Whether the run rolls back an earlier run. This includes resuming an interrupted rollback."""
@@ -165,7 +165,7 @@ class RunRecord:
         return f"{self.verb} {self.node}" + (f" --with {self.spare}" if self.spare else "")
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The request in human-readable form, such as ``replace a with b``."""
         if self.verb == PlanVerb.RESTORE and self.spare:
             return f"{self.verb} {self.spare} from {self.node}"
@@ -282,7 +282,7 @@ def _supersedes_earlier_runs(record: RunRecord) -> bool:
     A removal with ``--reconcile`` does not count, because it may only kick one of several failed members.
     """
     is_change = record.verb in (PlanVerb.ADD, PlanVerb.REPLACE, PlanVerb.READDRESS) or (
-        record.verb == PlanVerb.REMOVE and not record.mend
+        record.verb == PlanVerb.REMOVE and not record.reconcile
     )
     return is_change and record.state == DONE
 
@@ -324,7 +324,7 @@ def _takes_over(new: RunRecord, record: RunRecord) -> bool:
 
 def _inherit_effect(new: RunRecord, earlier: RunRecord) -> RunRecord:
     """Return ``new`` with at least the effect of ``earlier``, which it replaces or continues."""
-    if earlier.effect == KICKED and earlier.words == new.words:
+    if earlier.effect == KICKED and earlier.description == new.description:
         return replace(new, effect=KICKED)
     if new.effect not in (NO_EFFECT, PREPARED) or earlier.effect == NO_EFFECT:
         return new

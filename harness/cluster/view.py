@@ -325,7 +325,7 @@ class Workload:
 
     Attributes:
         template: The pod-template-hash that the workload's pods should have.
-        paused: Whether the rollout is paused or held.
+        paused: Whether the rollout is paused, or is delayed by ``minReadySeconds`` (see ``is_held``).
         strategy: RollingUpdate or OnDelete.
         max_surge: The maxSurge setting as a number of pods.
         max_unavailable: The maxUnavailable setting as a number of pods.

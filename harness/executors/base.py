@@ -579,7 +579,7 @@ class ClusterExecutor(Backend, ABC):
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:
         return {}
 
-    def told(self) -> Sequence[CheckerAction]:
+    def list_events(self) -> Sequence[CheckerAction]:
         return ()
 
     def pod_stops(self) -> Sequence[PodStop] | None:

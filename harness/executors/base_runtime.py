@@ -203,14 +203,14 @@ class BaseRuntime(ABC, Generic[M, C]):
     Attributes:
         hosts: The machines, by node name.
         containers: The ovn-central containers, by pod name.
-        told: The time and description of each action that a cluster view does not show, for example when Kube-OVN's
+        events: The time and description of each action that a cluster view does not show, for example when Kube-OVN's
             leader checker deletes a database file.
     """
 
     def __init__(self, profile: KubeOvnProfile, clock: Clock) -> None:
         self.hosts: dict[str, M] = {}
         self.containers: dict[str, C] = {}
-        self.told: list[CheckerAction] = []
+        self.events: list[CheckerAction] = []
         self._profile = profile
         self._clock = clock
         self._by_address: dict[str, M] = {}
@@ -371,7 +371,7 @@ class BaseRuntime(ABC, Generic[M, C]):
             self._run_query(container.compact, lambda _result: None)
 
     def _log_action(self, kind: CheckerActionKind, host: str, description: str) -> None:
-        self.told.append(CheckerAction(self._clock.now(), kind, host, description))
+        self.events.append(CheckerAction(self._clock.now(), kind, host, description))
 
     # -- Container and node faults -------------------------------------------------------------------------------------
 

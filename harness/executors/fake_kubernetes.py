@@ -251,13 +251,13 @@ class FakeKubeExecutor(ClusterExecutor, Generic[R]):
         with self.guard():
             return tuple(self._fired)
 
-    def felt(self, fault: Fault) -> int:
+    def count_fault_effects(self, fault: Fault) -> int:
         with self.guard():
             return sum(self._faults.count_fault_effects(fault.kind, self._machine(node)) for node in fault.nodes)
 
-    def told(self) -> tuple[CheckerAction, ...]:
+    def list_events(self) -> tuple[CheckerAction, ...]:
         """Return (time, description) for each action of a container that a cluster view does not show."""
-        return tuple(replace(action, at=action.at - self._origin) for action in self.machines.told)
+        return tuple(replace(action, at=action.at - self._origin) for action in self.machines.events)
 
     def pod_stops(self) -> tuple[PodStop, ...]:
         """Return each deletion and restart of an ovn-central pod, with Kubernetes' reason for it."""

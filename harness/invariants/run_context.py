@@ -74,7 +74,7 @@ class RunContext:
     """The faults that had an effect, by host."""
     ineffective_requests: list[str] = field(default_factory=list, kw_only=True)
     """A description of each fault or deletion of a scenario that was rejected or selected nothing (M2)."""
-    hits: list[bool] = field(default_factory=list)
+    fault_effects: list[bool] = field(default_factory=list)
     """For each fault of the run, whether it had an effect."""
     restored: dict[Database, float] = field(default_factory=dict)
     """The time until which each database's writes may be missing, because a backup was restored."""

@@ -77,7 +77,7 @@ class FaultEffect(Invariant):
     grade = Grade.RUN
 
     def at_end(self, end: EndState) -> Iterable[str]:
-        effects = self.context.hits
+        effects = self.context.fault_effects
         return ["the fault had no effect"] if effects and not any(effects) else self.context.ineffective_requests
 
 

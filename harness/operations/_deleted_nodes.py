@@ -16,7 +16,7 @@ def with_inferred_address(record: RunRecord, view: ClusterView) -> RunRecord:
     The address is inferred only if exactly one address in use has no Node, and no other recorded member lost its Node.
     A run with ``--reconcile`` is excluded, because it may have started with other addresses that had no Node.
     """
-    if record.node_address or record.mend or record.verb not in (PlanVerb.REMOVE, PlanVerb.REPLACE):
+    if record.node_address or record.reconcile or record.verb not in (PlanVerb.REMOVE, PlanVerb.REPLACE):
         return record
     deleted = {name for name in (record.node, record.spare, *record.members) if name and view.node(name) is None}
     addresses = lookup.find_addresses_without_node(view)

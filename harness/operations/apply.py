@@ -114,11 +114,14 @@ class LockedCluster:
         """Return whether the cluster records an unfinished run of the same change with the same procedure."""
         if (record := unfinished(self.lock.runs)) is None:
             return False
-        return (record.procedure, record.words) == (request.procedure, request.description)
+        return (record.procedure, record.description) == (request.procedure, request.description)
 
-    def pause_held_rollout(self) -> None:
-        """Pause a rollout that a killed run has left held. Call this first, because any later check can refuse."""
-        if not self._settings.dry_run and self.executor.pause_held_rollout():
+    def pause_delayed_rollout(self) -> None:
+        """Pause a rollout that a killed run has left delayed by ``minReadySeconds``.
+
+        Call this first, because any later check can refuse.
+        """
+        if not self._settings.dry_run and self.executor.pause_delayed_rollout():
             self._callbacks.on_message(f"paused the rollout of {CENTRAL}, which an interrupted run had left resumed")
 
     def restore_election_timers(self) -> None:
@@ -478,7 +481,7 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
         pending_steps=() if done else record.pending_steps,
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
         safe=done or isinstance(outcome.error, StoppedSafe | StepsNotRun) or between_changes,
-        said="" if outcome.error is None else outcome.error.seen,
+        stop_reason="" if outcome.error is None else outcome.error.seen,
         backups=tuple(
             line.reply for line in outcome.steps if line.step == "Backup" and line.outcome == "done" and line.reply
         ),

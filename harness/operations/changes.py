@@ -72,7 +72,7 @@ def apply_change(
     validate_request(plan_request)
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            locked.pause_held_rollout()
+            locked.pause_delayed_rollout()
             plan_request = with_recorded_address(plan_request, locked)
             outcome = locked.run_plan(
                 plan_request, plan_request.saved or (expected(locked.executor) if expected else None)
@@ -106,24 +106,26 @@ def resume_change(
     journal: Path | None = None,
     procedure: str | None = None,
     accept_stall: bool = False,
-    mend: bool = False,
+    reconcile: bool = False,
 ) -> ChangeResult:
     """Finish the interrupted or stopped run that the cluster or ``journal`` records, like ``ovnswap resume``.
 
-    ``procedure``, ``accept_stall`` and ``mend`` correspond to ``--procedure``, ``--accept-stall`` and ``--reconcile``.
-    Raises :class:`NothingToDo` if no such run is recorded.
+    ``procedure``, ``accept_stall`` and ``reconcile`` correspond to ``--procedure``, ``--accept-stall`` and
+    ``--reconcile``. Raises :class:`NothingToDo` if no such run is recorded.
     """
     notify = callbacks.on_message
     journal_record = read_run_record(journal, cluster.uid) if journal is not None else None
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            locked.pause_held_rollout()
+            locked.pause_delayed_rollout()
             record, view = journal_record or find_run_to_resume(locked), locked.executor.view()
             if journal_record is not None and record.verb == PlanVerb.RESTORE:
                 record = _find_current_record(locked, record)
             _require_new_node(record, view)
             record = _update_record(record, view, notify)
-            record = replace(record, accept_stall=accept_stall or record.accept_stall, mend=mend or record.mend)
+            record = replace(
+                record, accept_stall=accept_stall or record.accept_stall, reconcile=reconcile or record.reconcile
+            )
             request = request_to_continue(
                 record, procedure, f"resume {word(str(journal))}" if journal_record else "resume"
             )
@@ -183,18 +185,18 @@ def abort_change(
     back: bool = False,
     procedure: str | None = None,
     accept_stall: bool = False,
-    mend: bool = False,
+    reconcile: bool = False,
 ) -> ChangeResult:
     """Continue the last run until it is safe to stop, or roll it back if ``back`` is set, like ``ovnswap abort``.
 
-    A run that still holds the lock is only asked to stop. ``procedure``, ``accept_stall`` and ``mend`` correspond to
-    ``--procedure``, ``--accept-stall`` and ``--reconcile``. Raises :class:`NothingToDo` if no unfinished run is
+    A run that still holds the lock is only asked to stop. ``procedure``, ``accept_stall`` and ``reconcile`` correspond
+    to ``--procedure``, ``--accept-stall`` and ``--reconcile``. Raises :class:`NothingToDo` if no unfinished run is
     recorded.
     """
     if request_stop(cluster, callbacks.on_message, back=back):
         return ChangeResult(ResultKind.STOP_REQUESTED)
     return abort_inactive_run(
-        cluster, callbacks, settings, back=back, procedure=procedure, accept_stall=accept_stall, reconcile=mend
+        cluster, callbacks, settings, back=back, procedure=procedure, accept_stall=accept_stall, reconcile=reconcile
     )
 
 
@@ -230,7 +232,7 @@ def abort_inactive_run(
     notify = callbacks.on_message
     try:
         with lock_cluster(cluster, settings, callbacks) as locked:
-            locked.pause_held_rollout()
+            locked.pause_delayed_rollout()
             record, current = last_unfinished_run(locked), locked.executor.view()
             current = with_backups(current, locked.lock.runs)
             if record.verb in REBUILD_VERBS and (
@@ -268,10 +270,10 @@ def _abort(
     notify(f"{action}: {describe_run(record)}")
     try:
         if is_rollback:
-            request = replace(recorded, accept_stall=accept_stall or record.accept_stall, mend=reconcile)
+            request = replace(recorded, accept_stall=accept_stall or record.accept_stall, reconcile=reconcile)
             outcome = locked.run_plan(request, timeout=SETTLE_TIMEOUT, back=True)
         elif back:
-            rollback = replace(rollback_request(record, accept_stall), mend=reconcile)
+            rollback = replace(rollback_request(record, accept_stall), reconcile=reconcile)
             outcome = _roll_back(locked, recorded, rollback, notify)
         elif _is_at_safe_point(locked, recorded):
             locked.restore_election_timers()
@@ -335,8 +337,8 @@ def _find_current_record(locked: LockedCluster, journal_record: RunRecord) -> Ru
     if not locked.lock.runs and journal_record.is_open:  # The Lease was deleted.
         locked.lock.save_record(journal_record)
     record = unfinished(locked.lock.runs)
-    if record is None or record.words != journal_record.words:
-        raise NothingToDo(f"the cluster has no unfinished run to {journal_record.words}", todo="ovnswap history")
+    if record is None or record.description != journal_record.description:
+        raise NothingToDo(f"the cluster has no unfinished run to {journal_record.description}", todo="ovnswap history")
     return record
 
 
@@ -367,14 +369,16 @@ def _require_new_node(record: RunRecord, view: ClusterView) -> None:
     """Raise :class:`BadInput` if the run cannot finish because the node that it adds was deleted."""
     if name := find_deleted_new_node(record, view):
         todo = "ovnswap status" if record.back else "roll the run back: ovnswap abort --rollback"
-        raise BadInput(f"cannot resume {record.words}: node {name} not found", why="its Node was deleted", todo=todo)
+        raise BadInput(
+            f"cannot resume {record.description}: node {name} not found", why="its Node was deleted", todo=todo
+        )
 
 
 def _require_old_node(record: RunRecord, view: ClusterView) -> None:
     """Raise :class:`Refused` if the run cannot be rolled back because the node that it removes was deleted."""
     if (name := find_deleted_old_node(record, view)) and not record.is_address_only:
         raise Refused(
-            f"cannot roll back {record.words}: node {name} was deleted",
+            f"cannot roll back {record.description}: node {name} was deleted",
             why="the node would have to rejoin as a member",
             todo=f"finish the run: ovnswap resume{procedure_option(record.procedure)}",
         )
@@ -470,7 +474,8 @@ def request_to_continue(record: RunRecord, procedure: str | None, command: str) 
         return request  # A rollback takes only its cleanup steps from the procedure.
     if procedure != record.procedure and infer_verb(function.function) not in ("", record.verb):
         raise BadInput(
-            f"{procedure} cannot continue {record.words}", todo=f"specify a procedure that implements {record.verb}"
+            f"{procedure} cannot continue {record.description}",
+            todo=f"specify a procedure that implements {record.verb}",
         )
     function.accepts_options(function.resolve_verb(record.verb))
     return replace(request, procedure=procedure, function=function)

@@ -52,7 +52,7 @@ def rollback_request(record: RunRecord, accept_stall: bool = False) -> PlanReque
         why = "it repairs a database, and does not add or remove a node"
         if record.verb in MEMBERSHIP_VERBS:
             why = f"no node has the address {record.node} anymore"
-        raise BadInput(f"cannot roll back {record.words}", why=why, todo="finish the run: ovnswap resume")
+        raise BadInput(f"cannot roll back {record.description}", why=why, todo="finish the run: ovnswap resume")
     verb = {"remove": "add", "add": "remove"}.get(record.verb, record.verb)
     node, spare = (record.spare, record.node) if record.spare else (record.node, "")
     return PlanRequest(
@@ -72,7 +72,7 @@ def describe_run(record: RunRecord) -> str:
     """Format a run's request, origin and last step as one line."""
     origin = f", run {record.run_id} by {record.who} on {record.host}, since {record.began}" if record.run_id else ""
     last_step = f", at step {record.step}" if record.step else ""
-    return clean(f"{record.words}{origin}{last_step}")
+    return clean(f"{record.description}{origin}{last_step}")
 
 
 def inspect_cluster(
@@ -102,7 +102,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
         return IncompleteChange(seen, holder.release_advice, live=True, nodes=holder.stopping, release=release)
     if holder is not None and holder.is_active:
         current = next((record for record in runs if record.run_id == holder.run_id), None)
-        prefix = f"{current.words}, by " if current is not None else "no changes yet, started by "
+        prefix = f"{current.description}, by " if current is not None else "no changes yet, started by "
         return IncompleteChange(
             prefix + holder.describe(), "wait for the run, or stop it at its next safe point: ovnswap abort", live=True
         )
@@ -125,7 +125,7 @@ def unfinished_change(executor: KubernetesExecutor, view: ClusterView) -> Incomp
 
 def _describe_stopped_restore(record: RunRecord, view: ClusterView) -> IncompleteChange:
     """Return how to close or finish the restore ``record``."""
-    seen = f"{describe_run(record)}; " + (f"stopped: {record.said}" if record.said else "interrupted")
+    seen = f"{describe_run(record)}; " + (f"stopped: {record.stop_reason}" if record.stop_reason else "interrupted")
     # No failed node needs a repair first, because both commands work without it.
     nodes = tuple(node.name for node in view.nodes)
     if has_changed_cluster(record, view):
@@ -142,7 +142,7 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
     except NothingToDo:  # The members are final, so only the user's own steps can remain.
         obstacle = None
         if (pending := PendingSteps.from_record(record)).steps:
-            record = replace(record, said=f"these steps were not run: {pending.describe()}")
+            record = replace(record, stop_reason=f"these steps were not run: {pending.describe()}")
     except OvnswapError as error:
         needs_only_files = _reads_files_itself(record) and isinstance(error.needs, NeedsAccess)
         obstacle = None if needs_only_files else Remedy(error.todo or describe_impasse(view))
@@ -153,7 +153,7 @@ def _describe_stopped_change(record: RunRecord, view: ClusterView, read_files: F
     if record.verb == PlanVerb.RECOVER and central is not None and central.replicas == 0:
         obstacle = None
     stop = "stopped at a safe point" if record.safe else "stopped"
-    state = f"{stop}: {record.said}" if record.said else "interrupted"
+    state = f"{stop}: {record.stop_reason}" if record.stop_reason else "interrupted"
     state += _describe_cleanup(record)
     if obstacle is not None and (first := _advise_on_failed_nodes(record, view)):
         all_nodes = tuple(node.name for node in view.nodes)
@@ -216,7 +216,7 @@ def _find_obstacle(record: RunRecord, view: ClusterView, read_files: FileInspect
             return Remedy.from_check(RemedyFinder(view, read_files, begun=True).add_remedy(check))
     if plan.refusals:
         return None
-    timed_out = (step for step in plan.steps if step.read_only and f"{step.title}: " in record.said)
+    timed_out = (step for step in plan.steps if step.read_only and f"{step.title}: " in record.stop_reason)
     return Remedy("") if any(step.pending(view) for step in timed_out) else None
 
 
@@ -273,7 +273,7 @@ def _report_closed_run(record: RunRecord, result: str, *, why: str) -> RunClosed
         request = replace(request, node="", gone=())
     request = replace(request, offline=record.method == run_record.OFFLINE)
     todo = f"if you still need that change, repeat it: ovnswap apply {request.quoted_arguments}"
-    error = RunClosed(f"the run to {clean(record.words)} {result}", why=why, todo=todo)
+    error = RunClosed(f"the run to {clean(record.description)} {result}", why=why, todo=todo)
     error.has_rollback = record.verb in MEMBERSHIP_VERBS
     return error
 
@@ -296,7 +296,7 @@ def read_current_runs(executor: KubernetesExecutor) -> tuple[RunRecord, ...]:
 def with_recorded_address(request: PlanRequest, locked: LockedCluster) -> PlanRequest:
     """Return ``request`` with the address of its old node, if it repeats the command of the unfinished run."""
     record = run_record.unfinished(locked.lock.runs)
-    if record is None or record.words != request.description:
+    if record is None or record.description != request.description:
         return request
     address = record.node_address or with_inferred_address(record, locked.executor.view()).node_address
     return replace(request, node_address=address)

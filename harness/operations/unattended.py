@@ -39,7 +39,7 @@ def apply_unattended(
     is_resuming = False
     try:
         with lock_cluster(cluster, settings, callbacks, outwait_holder=True) as locked:
-            locked.pause_held_rollout()
+            locked.pause_delayed_rollout()
             _refuse_after_rollback(request, locked.lock.runs)
             record = run_record.unfinished(locked.lock.runs)
             if record is not None and (is_resuming := _is_same_change(record, request)):

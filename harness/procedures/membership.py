@@ -66,7 +66,7 @@ class PlanOptions:
           nodes.
         directories: The database directories that were inspected, by node name.
         forgotten: Whether the old node is also removed from Kubernetes afterwards.
-        mend: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
+        reconcile: Whether to also reconcile an earlier, incomplete change. Nothing else may be changing the cluster.
         advised: Whether to add a suggested fix to each check that blocks the plan. This is intended for library users.
         defer_ovs_restart: Whether a DaemonSet keeps its OVN_DB_IPS if that lists a member of every quorum.
         fewest_restarts: Whether to restart each member at most once, even if a running pod then lacks a voter in its
@@ -78,7 +78,7 @@ class PlanOptions:
     at_once: int = 0
     directories: Files | None = None
     forgotten: bool = False
-    mend: bool = False
+    reconcile: bool = False
     advised: bool = True
     defer_ovs_restart: bool = False
     fewest_restarts: bool = False
@@ -127,7 +127,7 @@ def _select_relevant(view: ClusterView, options: PlanOptions) -> ClusterView:
 def _build_validated_plan(view: ClusterView, *, old: Node | None, new: Node | None, options: PlanOptions) -> Plan:
     """Build the plan that removes ``old`` and adds ``new``, and add its preflight checks. Either node may be None."""
     reconciled: frozenset[str] = frozenset()
-    if options.mend:
+    if options.reconcile:
         reconciled = _find_inconsistent_hosts(view, old, inspected=options.directories or {})
     change = Change(old=old, new=new, after=_choose_final_addresses(view, old=old, new=new, options=options))
     plan = _build_change_plan(view, change, options, reconciled=reconciled)
@@ -211,7 +211,7 @@ def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options:
 def _find_current_members(view: ClusterView, options: PlanOptions) -> tuple[str, ...]:
     """Return the addresses that a plan starts from: NODE_IPS, or with ``--reconcile`` the members of both databases."""
     listed = lookup.read_node_ips(view)
-    if not options.mend:
+    if not options.reconcile:
         return listed
     nb, sb = (health.member_hosts(view, database) for database in DATABASES)
     return tuple(host for host in dict.fromkeys([*listed, *nb]) if host in nb and host in sb)
@@ -290,7 +290,7 @@ def _build_change_plan(view: ClusterView, change: Change, options: PlanOptions, 
         change,
         best,
         plan_steps=plan.steps,
-        reconciles=options.mend,
+        reconciles=options.reconcile,
         accept_stall=options.accept_stall,
         new_node_files=options.files if _must_clear_new_node(view, new) else None,
     )

@@ -76,16 +76,16 @@ def needs_remedy(check: Check) -> bool:
     return check.verdict == REFUSED or check.id == "DRIFT"
 
 
-def build_plan_with_remedies(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
-    """Return the plan that :func:`build_plan` builds for ``wanted``, with a suggested fix for each blocking check."""
-    if (unknown := find_overriding_finding(view) or access.unknown_state(view, wanted.gone)) is not None:
+def build_plan_with_remedies(request: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
+    """Return the plan that :func:`build_plan` builds for ``request``, with a suggested fix for each blocking check."""
+    if (unknown := find_overriding_finding(view) or access.unknown_state(view, request.gone)) is not None:
         raise Refused(unknown.seen, why=unknown.why, todo=f"{unknown.todo}: {unknown.commands[0]}")
-    plan = build_plan(wanted, view, look)
+    plan = build_plan(request, view, look)
     if not plan.refusals:
         return plan
-    finder, reconciling = RemedyFinder(view, look), replace(wanted, mend=True)
-    checks = [finder.add_remedy(_prefer_requested_command(check, wanted)) for check in plan.checks]
-    if not wanted.mend and finder.is_allowed(reconciling):
+    finder, reconciling = RemedyFinder(view, look), replace(request, reconcile=True)
+    checks = [finder.add_remedy(_prefer_requested_command(check, request)) for check in plan.checks]
+    if not request.reconcile and finder.is_allowed(reconciling):
         index = next(number for number, check in enumerate(checks) if check.verdict == REFUSED)
         offer = (
             f"{checks[index].todo}; or, if no other change is in progress: ovnswap plan {reconciling.quoted_arguments}"
@@ -179,6 +179,6 @@ class RemedyFinder:
         """Return an allowed request that completes a membership change which has no run record, or else None."""
         return remaining_change.find_remaining_change(self._plans.view, self.is_allowed)
 
-    def is_allowed(self, wanted: PlanRequest) -> bool:
-        """Return whether the plan for ``wanted`` can be built and passes its preflight checks."""
-        return self._plans.is_allowed(wanted)
+    def is_allowed(self, request: PlanRequest) -> bool:
+        """Return whether the plan for ``request`` can be built and passes its preflight checks."""
+        return self._plans.is_allowed(request)

@@ -68,7 +68,7 @@ class PlanRequest:
     gone: tuple[str, ...] = ()
     from_kubernetes: bool = False
     """Whether ``remove`` also removes the node from Kubernetes."""
-    mend: bool = False
+    reconcile: bool = False
     """Whether the plan also reconciles an earlier, incomplete change."""
     saved: Plan | None = None
     function: PythonProcedure | None = None
@@ -120,7 +120,7 @@ class PlanRequest:
     def arguments(self) -> tuple[str, ...]:
         """The arguments of ``ovnswap apply`` for this request."""
         options = ["--procedure", self.procedure] if self.procedure != ProcedureName.GUARDED else []
-        options += ["--accept-stall"] * self.accept_stall + ["--reconcile"] * self.mend
+        options += ["--accept-stall"] * self.accept_stall + ["--reconcile"] * self.reconcile
         options += ["--ovs-batch-size", str(self.at_once)] if self.at_once else []
         options += [DEFER_OPTION] * self.defer_ovs_restart
         options += ["--fewest-restarts"] * self.fewest_restarts
@@ -226,15 +226,15 @@ def record_fields_for_plan(plan: Plan) -> dict[str, Any]:
     }
 
 
-def build_plan(wanted: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
+def build_plan(request: PlanRequest, view: ClusterView, look: FileInspector) -> Plan:
     """Return the plan for a request on the cluster in ``view``.
 
     Raise :class:`BadInput` for an invalid node or an operation that the procedure does not support, :class:`Refused`
     for an unsupported installation, and ``ProcedureError`` for a broken Python procedure.
     """
-    plan = _select_plan(wanted, view, look)
+    plan = _select_plan(request, view, look)
     # A fixed plan is only simulated, and is returned unchanged.
-    return plan if plan is wanted.given else add_installer_notes(view, plan)
+    return plan if plan is request.given else add_installer_notes(view, plan)
 
 
 def _select_plan(request: PlanRequest, view: ClusterView, read_files: FileInspector) -> Plan:
@@ -294,7 +294,7 @@ def _require_no_restore_outage(request: PlanRequest, view: ClusterView) -> None:
         return
     if has_changed_cluster(record, view) and view.leader(Database(record.spare)) is None:
         why = f"{record.spare} has no leader"
-        raise Refused(f"a restore is unfinished: {record.words}", why=why, todo="finish it: ovnswap resume")
+        raise Refused(f"a restore is unfinished: {record.description}", why=why, todo="finish it: ovnswap resume")
 
 
 def _has_lost_old_node(request: PlanRequest, view: ClusterView) -> bool:
@@ -357,7 +357,7 @@ def _build_guarded_options(request: PlanRequest, view: ClusterView, read_files: 
         files,
         request.at_once,
         inspected,
-        mend=request.mend,
+        reconcile=request.reconcile,
         advised=False,
         defer_ovs_restart=request.defer_ovs_restart,
         fewest_restarts=request.fewest_restarts,
@@ -398,18 +398,22 @@ def _run_built_in_procedure(request: PlanRequest, view: ClusterView, read_files:
             compare=request.compare_backup,
             inspect_files=read_files,
             is_resumed=request.is_resumed,
-            reconcile=request.mend,
+            reconcile=request.reconcile,
         )
     if request.verb == PlanVerb.REPAIR:
         return repair(
             view,
             request.node,
             read_files,
-            reconcile=request.mend,
+            reconcile=request.reconcile,
             accept_stall=request.accept_stall,
             is_resumed=request.is_resumed,
         )
-    if request.verb == PlanVerb.REMOVE and request.mend and (kick := plan_kick_only(view, request.node, read_files)):
+    if (
+        request.verb == PlanVerb.REMOVE
+        and request.reconcile
+        and (kick := plan_kick_only(view, request.node, read_files))
+    ):
         return kick
     options = _build_guarded_options(request, view, read_files)
     if request.verb == PlanVerb.READDRESS:

@@ -85,7 +85,9 @@ def restore(
         record = replace(record, backup_digest=record.backup_digest or _read_digest(record.node))
         if not is_resumed and read_backup(Path(file)).digest != record.backup_digest:
             why = "it has already changed the cluster"
-            raise Refused(f"another restore is unfinished: {record.words}", why=why, todo="finish it: ovnswap resume")
+            raise Refused(
+                f"another restore is unfinished: {record.description}", why=why, todo="finish it: ovnswap resume"
+            )
         return add_stop_notes(view, plan_remaining_restore(view, record, first, inspect_files, accepts_loss=reconcile))
     if record is not None and is_resumed:
         _require_recorded_backup(record)

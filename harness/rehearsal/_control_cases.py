@@ -124,16 +124,18 @@ class _PlainJoin(Step):
 
 def list_steps(case: Case) -> tuple[Step, ...]:
     """Return the steps that ``case`` runs in its first attempt."""
-    with closing(open_lab(replace(case, hits=()))) as lab:
+    with closing(open_lab(replace(case, planned_faults=()))) as lab:
         view = lab.view()
-        plan = build_plan(case.wanted, view, lab.files)
+        plan = build_plan(case.request, view, lab.files)
     return (apply_mutation(plan, case.mutation, view) if case.mutation else plan).steps
 
 
 def move_fault_after_last_step(case: Case) -> Case:
     """Return ``case`` with its only fault injected after the procedure has finished."""
-    planned = case.hits[0]
-    return replace(case, hits=(PlannedFault(len(list_steps(case)), Position.AFTER, planned.trouble, planned.node),))
+    planned = case.planned_faults[0]
+    return replace(
+        case, planned_faults=(PlannedFault(len(list_steps(case)), Position.AFTER, planned.fault_name, planned.node),)
+    )
 
 
 def create_case_with_split_leaders(spec: ClusterSpec, fault: str, node: str) -> Case:
@@ -157,10 +159,10 @@ def create_case_with_newer_first_pod(spec: ClusterSpec, fault: str, leader: str)
 
 def move_fault_into_transfer(idle: Case, database: Database) -> Case:
     """Return the control run ``idle`` with its fault just after the leader of ``database`` has stepped down."""
-    fault = replace(idle.hits[0], position=Position.DURING)
-    setup = (idle.wanted.given or READ_ONLY_PLAN).steps[: fault.step - 1]
+    fault = replace(idle.planned_faults[0], position=Position.DURING)
+    setup = (idle.request.given or READ_ONLY_PLAN).steps[: fault.step - 1]
     plan = replace(READ_ONLY_PLAN, steps=(*setup, _PlainTransfer(database), *READ_ONLY_PLAN.steps))
-    return replace(idle, wanted=replace(idle.wanted, given=plan), hits=(fault,))
+    return replace(idle, request=replace(idle.request, given=plan), planned_faults=(fault,))
 
 
 def create_case_with_rows(spec: ClusterSpec, fault: str) -> Case:
@@ -177,7 +179,7 @@ def create_case_with_plain_joins(spec: ClusterSpec, fault: str) -> Case:
     joins = [_PlainJoin(node, replicas) for replicas, node in enumerate(others, 2)]
     case = _create_case_after(_ListAllNodes(), replace(spec, members=1, spares=len(others)), fault, first, *joins)
     # The setup restarts the only member. That quorum loss is not damage from the fault, so it must not explain any.
-    return replace(case, wanted=replace(case.wanted, accept_stall=True))
+    return replace(case, request=replace(case.request, accept_stall=True))
 
 
 def _create_case_after(setup: Step, spec: ClusterSpec, fault: str, node: str, *later_steps: Step) -> Case:
@@ -197,5 +199,5 @@ def create_case_with_plain_kick(replacement: Case) -> Case:
     # A leader that is kicked leaves immediately, so the kicks overlap only if both targets are followers.
     setup = (*list_steps(addition), _TransferNbLeader(only_from=replacement.new_node))
     plan = replace(READ_ONLY_PLAN, steps=(*setup, _PlainKick(replacement.new_node), Sleep(_SETTLE_SECONDS)))
-    fault = PlannedFault(len(setup) + 1, Position.DURING, replacement.hits[0].trouble)
+    fault = PlannedFault(len(setup) + 1, Position.DURING, replacement.planned_faults[0].fault_name)
     return Case(PlanRequest("control", PlanVerb.LOOK, "", given=plan), replacement.spec, (fault,))

@@ -130,7 +130,7 @@ class Rehearsal:
         places: The number of points in the plan at which a fault can be injected.
         stopped: The reason why the rehearsal is incomplete, or "" if it is complete.
         cells: The number of (step, fault type) combinations to test.
-        troubles: The names of the selected faults.
+        fault_names: The names of the selected faults.
         schedules: How many variations of delays and event order were tried for each set of faults.
         pairs: ``covering`` or ``all`` if faults were injected in pairs, otherwise "".
         again: The result of repeating some runs to check that the simulation is deterministic.
@@ -155,7 +155,7 @@ class Rehearsal:
     seconds: float
     stopped: str
     cells: int
-    troubles: tuple[str, ...] = ()
+    fault_names: tuple[str, ...] = ()
     backend: str = "sim"
     schedules: int = 1
     pairs: str = ""
@@ -176,13 +176,13 @@ class Rehearsal:
         tried = self.tally.tried
         # A command fault applies only to a command step, and the new node has a misconfiguration from the start.
         not_at_each_step = (*catalogue.COMMAND_FAULTS, *catalogue.MISCONFIGURATIONS)
-        names = set(self.troubles).difference(fault.name for fault in not_at_each_step)
+        names = set(self.fault_names).difference(fault.name for fault in not_at_each_step)
         return [step for step in sorted(self.changing) if any((step, name) not in tried for name in names)]
 
     @property
     def verdict(self) -> str:
         """Return ``failed``, ``passed`` after every run of every fault type, or else ``incomplete``."""
-        return receipt.decide_verdict(self.tally, self.again, self.stopped, faults=self.troubles, pairs=self.pairs)
+        return receipt.decide_verdict(self.tally, self.again, self.stopped, faults=self.fault_names, pairs=self.pairs)
 
     @property
     def coverage_level(self) -> str:
@@ -214,7 +214,7 @@ class RehearsalRequest:
 
     Attributes:
         case: The procedure and cluster to rehearse, without faults.
-        words: The arguments for printing commands that replay a run.
+        replay_arguments: The arguments for printing commands that replay a run.
         has_explicit_faults: Whether the user selected ``faults`` by name.
         plan: A saved plan. The plan that is built for the test cluster must match it.
         budget: The time budget in seconds.
@@ -225,7 +225,7 @@ class RehearsalRequest:
     """
 
     case: Case
-    words: ReplayArguments
+    replay_arguments: ReplayArguments
     lab_description: str
     backend: str
     faults: tuple[NamedFault, ...]
@@ -312,7 +312,7 @@ class RehearsalCases:
 
 def _select_misconfigurations(request: RehearsalRequest) -> tuple[NamedFault, ...]:
     """Return the faults that the new node has from the start. Raise :class:`BadInput` if a named one cannot apply."""
-    is_applicable = request.case.wanted.verb in (PlanVerb.ADD, PlanVerb.REPLACE) and not request.pairs
+    is_applicable = request.case.request.verb in (PlanVerb.ADD, PlanVerb.REPLACE) and not request.pairs
     named = tuple(fault for fault in request.faults if fault in catalogue.MISCONFIGURATIONS)
     if named and not is_applicable:
         raise BadInput(
@@ -376,7 +376,7 @@ def rehearse(
     plan_request = request_for_plan(plan)
     request = RehearsalRequest(
         case=Case(plan_request, cluster or ClusterSpec(), seed=seed, max_stall=max_stall),
-        words=ReplayArguments(plan_request.subject),
+        replay_arguments=ReplayArguments(plan_request.subject),
         lab_description="sim",
         backend="sim",
         faults=tuple(catalogue.get_fault(name) for name in faults or catalogue.FAULTS),
@@ -434,13 +434,13 @@ def check_plan(request: RehearsalRequest) -> str:
         view = lab.view()
         if saved is not None:
             check_targets(saved, view)
-        plan = build_plan(case.wanted, view, lab.files)
+        plan = build_plan(case.request, view, lab.files)
     if saved is not None and saved.digest != plan.digest:
         raise PlanStale(
             f"the saved plan (digest {saved.digest}) does not match the plan for the lab ({plan.digest})",
             why="it was created for a different cluster or cluster state",
             todo="create the plan again from the files that you passed to --from"
-            if request.words.cluster_files
+            if request.replay_arguments.cluster_files
             else "use --from FILE to model the lab on that cluster, and --kubernetes and --kube-ovn for its versions",
         )
     if plan.refusals:
@@ -463,7 +463,7 @@ def _check_baseline(case: Case) -> None:
     """
     summary = single_run.run(case)
     if summary.verdict is not single_run.Verdict.DONE:
-        seen = f"{case.wanted.procedure} failed without any injected fault, so no faults were tried"
+        seen = f"{case.request.procedure} failed without any injected fault, so no faults were tried"
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
 
 
@@ -500,8 +500,8 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
     if fault_free.has_failed:  # No stall limit applies to the runs with faults, so they might all pass.
         cases = replace(cases, cases=chain([request.case], cases.cases), total=cases.total + 1)
     if request.backend != "sim":
-        translated = translate_to_backend(request.case, request.backend).wanted
-        cases = replace(cases, cases=(replace(case, wanted=translated) for case in cases.cases))
+        translated = translate_to_backend(request.case, request.backend).request
+        cases = replace(cases, cases=(replace(case, request=translated) for case in cases.cases))
     if request.pairs == "all" and request.backend == "sim":
         _check_limit(request, cases)
     return cases
@@ -535,14 +535,14 @@ def run_rehearsal(
         case=request.case,
         digest=digest,
         where=request.lab_description,
-        options=request.words,
+        options=request.replay_arguments,
         tally=tally,
         total=cases.total,
         places=cases.injection_point_count,
         seconds=time.monotonic() - start,
         stopped=INTERRUPTED if stop.signal_received and not reports_interrupt else stopped,
         cells=cases.fault_step_combinations,
-        troubles=cases.fault_names,
+        fault_names=cases.fault_names,
         backend=request.backend,
         schedules=request.schedules,
         pairs=request.pairs,

@@ -41,7 +41,7 @@ class Position(Enum):
 
 _PLANNED_FAULT = re.compile(
     r"(?P<step>\d+):((?P<position>before|during|after|elected)|tolerance=(?P<tolerance>-?\d{1,3}))"
-    r":(?P<trouble>[a-z-]+)(@(?P<node>[-.a-z0-9]+))?"
+    r":(?P<fault_name>[a-z-]+)(@(?P<node>[-.a-z0-9]+))?"
 )
 
 
@@ -49,15 +49,15 @@ _PLANNED_FAULT = re.compile(
 class PlannedFault:
     """A fault and the point in the plan at which to inject it.
 
-    ``step`` is the step's number, starting at 1, and ``trouble`` is the fault's name. ``node`` is a node name or a role
-    such as ``nb-leader`` (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at injection time.
-    ``node`` is "" for a fault that affects the operator instead of a node. ``tolerance`` applies only to
+    ``step`` is the step's number, starting at 1, and ``fault_name`` identifies the fault. ``node`` is a node name or a
+    role such as ``nb-leader`` (:data:`harness.rehearsal.faults.catalogue.NODE_ROLES`). Roles are resolved at injection
+    time. ``node`` is "" for a fault that affects the operator instead of a node. ``tolerance`` applies only to
     :attr:`Position.TOLERANCE`.
     """
 
     step: int
     position: Position
-    trouble: str
+    fault_name: str
     node: str = ""
     tolerance: int = field(default=0, repr=False)
     delay: float = field(default=0.0, repr=False)
@@ -65,7 +65,7 @@ class PlannedFault:
 
     def __str__(self) -> str:
         position = f"tolerance={self.tolerance}" if self.position is Position.TOLERANCE else self.position.value
-        return f"{self.step}:{position}:{self.trouble}" + (f"@{self.node}" if self.node else "")
+        return f"{self.step}:{position}:{self.fault_name}" + (f"@{self.node}" if self.node else "")
 
     @classmethod
     def parse(cls, text: str) -> PlannedFault:
@@ -74,14 +74,14 @@ class PlannedFault:
         if match is None:
             todo = "use the form STEP:before|during|after|elected|tolerance=N:FAULT[@NODE]"
             raise BadInput(f"invalid injection point {text!r}", todo=todo)
-        fault = catalogue.get_fault(match["trouble"])
-        if fault.hands is None and not match["node"]:
+        fault = catalogue.get_fault(match["fault_name"])
+        if fault.operator_fault is None and not match["node"]:
             todo = f"use {text}@NODE, where NODE is a node name or one of these roles: {', '.join(NODE_ROLES)}"
             raise BadInput(f"{text!r}: {fault.name} requires a target node", todo=todo)
-        if fault.hands is not None and match["node"]:
+        if fault.operator_fault is not None and match["node"]:
             todo = f"use {text.partition('@')[0]}"
             raise BadInput(f"{text!r}: {fault.name} is an operator fault and takes no node", todo=todo)
-        if fault.hands is not None and match["position"] == Position.ELECTED.value:
+        if fault.operator_fault is not None and match["position"] == Position.ELECTED.value:
             todo = "use before, during or after"
             raise BadInput(f"{text!r}: {fault.name} cannot be injected at an election", todo=todo)
         position = Position(match["position"]) if match["position"] else Position.TOLERANCE
@@ -90,7 +90,7 @@ class PlannedFault:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """The inputs of one rehearsal run: the plan request (``wanted``), the cluster (``spec``) and the faults (``hits``).
+    """The inputs of one rehearsal run: the plan request, the cluster (``spec``) and the planned faults.
 
     Attributes:
         seed: The seed for random delays and orderings. None selects the default schedule.
@@ -100,13 +100,13 @@ class Case:
         depth, edits, turns: Further parameters of the random delays (:class:`harness.tape.ScheduleSource`).
         core: Whether to use partial healing. Faults then last until the end of the run, when a random subset of the
             affected nodes is healed and the others stay broken (:mod:`harness.rehearsal.faults.partial_heal`).
-        export: The exported script or runbook whose text is executed instead of the steps of ``wanted``.
+        export: The exported script or runbook whose text is executed instead of the steps of ``request``.
         max_stall: The longest write stall that the user accepts without a fault, in seconds, or None for the default.
     """
 
-    wanted: PlanRequest
+    request: PlanRequest
     spec: ClusterSpec = field(default_factory=ClusterSpec)
-    hits: tuple[PlannedFault, ...] = ()
+    planned_faults: tuple[PlannedFault, ...] = ()
     seed: int | None = None
     mutation: str = ""
     pace: float = 0.0
@@ -127,9 +127,9 @@ class Case:
     def identity(self) -> str:
         """The text from which digests and samples of runs are derived. It has the values of a replay command."""
         cluster = [self.spec.node_names(), self.spec.members, self.spec.begin, self.spec.leaders, self.moved]
-        faults = [(str(fault), fault.delay) for fault in self.hits]
+        faults = [(str(fault), fault.delay) for fault in self.planned_faults]
         return json.dumps(
-            [self.wanted.arguments, cluster, faults, str(self.source), self.mutation, self.pace, self.core]
+            [self.request.arguments, cluster, faults, str(self.source), self.mutation, self.pace, self.core]
         )
 
     def tape(self) -> Tape:
@@ -143,11 +143,11 @@ class Case:
     @property
     def old_node(self) -> str:
         """Return the name of the node being removed, or "" if there is none."""
-        return self.wanted.node if self.wanted.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) else ""
+        return self.request.node if self.request.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) else ""
 
     @property
     def new_node(self) -> str:
         """Return the name of the joining node, or "" if there is none."""
-        return {"add": self.wanted.node, "readdress": self.wanted.node, "replace": self.wanted.spare}.get(
-            self.wanted.verb, ""
+        return {"add": self.request.node, "readdress": self.request.node, "replace": self.request.spare}.get(
+            self.request.verb, ""
         )

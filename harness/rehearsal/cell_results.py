@@ -36,7 +36,7 @@ class RunResult:
         """The sort key that puts the worst run first: by verdict, then by damage, then by stall."""
         damage = rate_damage(self.reason) if self.verdict is Verdict.UNSAFE and self.reason else 0
         # Parallel runs finish in any order, so the case decides a tie.
-        faults = " ".join(map(str, self.case.hits))
+        faults = " ".join(map(str, self.case.planned_faults))
         return WORST_FIRST.index(self.verdict), damage, -self.stall, faults, str(self.case.source)
 
 

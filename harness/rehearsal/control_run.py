@@ -132,21 +132,21 @@ class Controls:
     def attribution_reason(self, summary: RunSummary) -> str:
         """Return why the run's failure is attributed to the fault, or "" if it is not."""
         case = summary.case
-        if not summary.has_failed or len(case.hits) != 1 or len(summary.moments) != 1:
+        if not summary.has_failed or len(case.planned_faults) != 1 or len(summary.moments) != 1:
             return ""
         if ViolationKind.LAST_COPY_DESTROYED in map(find_violation_kind, summary.problems):
             return ""  # Destroying the last copy of a database always counts against the procedure.
-        if catalogue.get_fault(case.hits[0].trouble).hands is not None:
+        if catalogue.get_fault(case.planned_faults[0].fault_name).operator_fault is not None:
             return self._explain_operator_fault(summary)
         return self._explain_node_fault(summary)
 
     def _explain_node_fault(self, summary: RunSummary) -> str:
         """Return why the procedure cannot prevent the failure that a fault on a node caused, or ""."""
         case = summary.case
-        planned, context = case.hits[0], summary.moments[0]
-        fault = catalogue.get_fault(planned.trouble)
+        planned, context = case.planned_faults[0], summary.moments[0]
+        fault = catalogue.get_fault(planned.fault_name)
         loses_data = any(FAULT_PROPERTIES[kind].loses_acknowledged_data for kind in fault.kinds)
-        loses_data_in_recovery = case.wanted.verb == PlanVerb.RECOVER and loses_data
+        loses_data_in_recovery = case.request.verb == PlanVerb.RECOVER and loses_data
         hits_only_member = loses_data_in_recovery and _hits_only_member(case, context)
         if hits_only_member and (reason := self._explain_only_member_fault(summary)):
             return reason
@@ -154,15 +154,15 @@ class Controls:
             if (
                 loses_data_in_recovery
                 and "S15" in violated_invariants(summary)
-                and self._fails_without_procedure(summary, context, case.spec, planned.trouble)
+                and self._fails_without_procedure(summary, context, case.spec, planned.fault_name)
             ):
-                return f"{planned.trouble} causes the same failure in the broken cluster without a recovery"
+                return f"{planned.fault_name} causes the same failure in the broken cluster without a recovery"
             return ""
         return self._explain_member_fault(summary, loses_data_in_recovery)
 
     def _explain_only_member_fault(self, summary: RunSummary) -> str:
         """Return which control run fails like this recovery with a fault on its only member, or "" if none does."""
-        fault, spec = summary.case.hits[0].trouble, _idle_spec(summary.case, summary.moments[0])
+        fault, spec = summary.case.planned_faults[0].fault_name, _idle_spec(summary.case, summary.moments[0])
         if _loses_data_like(summary, self._run_once(create_case_with_rows(spec, fault))):
             return f"{fault} causes the same failure in an idle 1-member cluster"
         growing = create_case_with_plain_joins(replace(spec, members=summary.case.spec.members), fault)
@@ -173,14 +173,14 @@ class Controls:
     def _explain_member_fault(self, summary: RunSummary, loses_data_in_recovery: bool) -> str:
         """Return which control run fails in the same way as this run with a fault on a member, or "" if none does."""
         case = summary.case
-        planned, context = case.hits[0], summary.moments[0]
+        planned, context = case.planned_faults[0], summary.moments[0]
         size = comparable_size(case, context)
         # A stale-disk fault restores the files from before the procedure. On the new node, or after a recovery, those
         # files do not belong to the current cluster. The fault is then equivalent to wiping the disk.
         is_useless = planned.node in (case.new_node, "newcomer") or loses_data_in_recovery
-        equivalent = "wipe" if planned.trouble == "stale-disk" and is_useless else planned.trouble
-        description = planned.trouble
-        if equivalent != planned.trouble:
+        equivalent = "wipe" if planned.fault_name == "stale-disk" and is_useless else planned.fault_name
+        description = planned.fault_name
+        if equivalent != planned.fault_name:
             description += f" (equivalent to {equivalent} here)"
         idle, reason = _idle_spec(case, context), f"causes the same failure in an idle {size}-member cluster"
         if self._fails_without_procedure(summary, replace(context, in_transfer=()), idle, equivalent):
@@ -197,21 +197,23 @@ class Controls:
         # A cluster that was unhealthy from the start tolerates fewer failures, so also try the fault on that cluster.
         # Do not do this for a recovery. Its initial cluster has no quorum and always fails, which would exempt every
         # failure.
-        starts_degraded = bool(faulty_nodes(case.spec)) and case.wanted.verb != PlanVerb.RECOVER
-        if starts_degraded and self._fails_without_procedure(summary, context, case.spec, planned.trouble):
-            return f"{planned.trouble} causes the same failure in the initial cluster without a procedure"
+        starts_degraded = bool(faulty_nodes(case.spec)) and case.request.verb != PlanVerb.RECOVER
+        if starts_degraded and self._fails_without_procedure(summary, context, case.spec, planned.fault_name):
+            return f"{planned.fault_name} causes the same failure in the initial cluster without a procedure"
         if loses_data_in_recovery and self._fails_after_last_step(summary):
-            return f"{planned.trouble} causes the same failure after the recovery by restoring the old cluster's files"
+            return (
+                f"{planned.fault_name} causes the same failure after the recovery by restoring the old cluster's files"
+            )
         return ""
 
     def has_unexplained_quorum_loss(self, summary: RunSummary) -> bool:
         """Return whether the run ended without quorum although its control runs do not. Such a run is never exempt."""
         if not summary.ends_without_quorum:
             return False
-        if len(summary.case.hits) != 1 or len(summary.moments) != 1:
+        if len(summary.case.planned_faults) != 1 or len(summary.moments) != 1:
             return True
-        fault, context = summary.case.hits[0].trouble, summary.moments[0]
-        if catalogue.get_fault(fault).hands is not None:
+        fault, context = summary.case.planned_faults[0].fault_name, summary.moments[0]
+        if catalogue.get_fault(fault).operator_fault is not None:
             return not any(self._run_once(case).ends_without_quorum for case in _list_late_fault_cases(summary))
         if context.role == OUT:
             return True
@@ -222,14 +224,14 @@ class Controls:
 
     def _explain_operator_fault(self, summary: RunSummary) -> str:
         """Return which control run fails like this run with the fault of an operator or automation, or ""."""
-        fault = summary.case.hits[0].trouble
+        fault = summary.case.planned_faults[0].fault_name
         if not catalogue.get_fault(fault).interference.is_independent:
             return ""  # The other faults affect the running procedure, so they cannot occur without it.
         for control_case, state in _list_interference_controls(summary):
             if not _has_every_problem(self._run_once(control_case), summary):
                 continue
             # A control run does not explain the failure of a procedure that also fails without the fault.
-            if not self._run_once(replace(summary.case, hits=())).has_failed:
+            if not self._run_once(replace(summary.case, planned_faults=())).has_failed:
                 return f"{fault} causes the same failure {state}"
         return ""
 
@@ -302,7 +304,7 @@ def _list_leader_comparisons(case: Case, context: FaultContext) -> Iterator[tupl
         # The start script queries only the pod's NODE_IPS, so it finds no leader, just as on a failed leader.
         yield as_leader, "while the old member is the leader"
     if context.seconds_awaiting_kick is not None and context.seconds_awaiting_kick <= MAX_SECONDS_AWAITING_KICK:
-        final_size = case.spec.members + MEMBER_COUNT_CHANGES.get(case.wanted.verb, 0)
+        final_size = case.spec.members + MEMBER_COUNT_CHANGES.get(case.request.verb, 0)
         yield replace(as_leader, running_members=final_size), "between the old member's stop and its kick"
 
 
@@ -311,7 +313,7 @@ def _hits_only_member(case: Case, context: FaultContext) -> bool:
     if comparable_size(case, context) != 1:
         return False
     bootstrapped = {step.node for step in list_steps(case) if isinstance(step, FoundCluster)}
-    return context.role == LEADER or case.hits[0].node in bootstrapped
+    return context.role == LEADER or case.planned_faults[0].node in bootstrapped
 
 
 def _list_interference_controls(summary: RunSummary) -> Iterator[tuple[Case, str]]:
@@ -324,7 +326,7 @@ def _list_interference_controls(summary: RunSummary) -> Iterator[tuple[Case, str
     if not _has_later_safeguard(summary):
         for late in _list_late_fault_cases(summary):
             yield late, "in the idle cluster after the change"
-    if case.wanted.verb == PlanVerb.REPLACE and ViolationKind.KICK_BY_AUTOMATION in map(
+    if case.request.verb == PlanVerb.REPLACE and ViolationKind.KICK_BY_AUTOMATION in map(
         find_violation_kind, summary.problems
     ):
         with suppress(BadInput):  # There is no control run if the new node cannot join before the kick.
@@ -346,10 +348,10 @@ def _has_later_safeguard(summary: RunSummary) -> bool:
     """
     if summary.moments[0].is_after_last_step:
         return False
-    planned, steps = summary.case.hits[0], list_steps(summary.case)
+    planned, steps = summary.case.planned_faults[0], list_steps(summary.case)
     # planned.step counts from 1, so as an index it selects the next step.
     first_later_index = planned.step - 1 if planned.position is Position.BEFORE else planned.step
-    if catalogue.get_fault(planned.trouble).hands is catalogue.OperatorFault.HOLDS:
+    if catalogue.get_fault(planned.fault_name).operator_fault is catalogue.OperatorFault.HOLDS:
         return any(isinstance(step, (PauseRollout, ResumeRollout)) for step in steps[first_later_index:])
     health_checks = [number for number, step in enumerate(steps, 1) if isinstance(step, AwaitInOrder)]
     last_check = max(health_checks, default=len(steps))
@@ -384,10 +386,10 @@ def comparable_size(case: Case, context: FaultContext) -> int:
     alone causes the failure. ``context`` is the state of the tested cluster when the fault was injected.
     """
     # For a recovery, compare with a cluster of the members that were running, which may be only one.
-    if case.wanted.verb == PlanVerb.RECOVER:
+    if case.request.verb == PlanVerb.RECOVER:
         return max(1, context.running_members)
     before = case.spec.members
-    sizes = sorted({before, before + MEMBER_COUNT_CHANGES.get(case.wanted.verb, 0)})
+    sizes = sorted({before, before + MEMBER_COUNT_CHANGES.get(case.request.verb, 0)})
     return next((size for size in sizes if size >= context.running_members), sizes[-1])
 
 
@@ -436,7 +438,7 @@ def _loses_quorum_like(summary: RunSummary, control: RunSummary) -> bool:
         return False
     # In any other control run, a procedure or an initial fault may have caused the quorum loss.
     spec = control.case.spec
-    is_idle_and_healthy = control.case.wanted.verb == PlanVerb.LOOK and not (spec.down or faulty_nodes(spec))
+    is_idle_and_healthy = control.case.request.verb == PlanVerb.LOOK and not (spec.down or faulty_nodes(spec))
     return is_idle_and_healthy and control.lowest < 0
 
 

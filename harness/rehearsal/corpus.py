@@ -158,9 +158,9 @@ def _parse_procedure_replay(data: Mapping[str, Any], procedure: str) -> Procedur
         steps = tuple(from_dict(step) for step in values["steps"])
         request = replace(request, given=Plan("typed by hand", request.verb, old, new, steps))
     case = Case(
-        wanted=request,
+        request=request,
         spec=cluster,
-        hits=tuple(PlannedFault.parse(text) for text in values.get("faults", ())),
+        planned_faults=tuple(PlannedFault.parse(text) for text in values.get("faults", ())),
         seed=values.get("seed"),
         mutation=values.get("mutation", ""),
         pace=values.get("pace", 0.0),

@@ -90,10 +90,10 @@ def _simulate(plan: Plan, view: ClusterView) -> Durations:
         nonlocal step_start, is_faithful
         if progress.kind == "skipped" and isinstance(progress.step, RollNextPod | RestartOutdated):
             name = getattr(progress.step, "workload", "")
-            told = (step for step in plan.steps if isinstance(step, SetEnv) and step.workload == name)
+            env_steps = (step for step in plan.steps if isinstance(step, SetEnv) and step.workload == name)
             # The simulation skipped a pod restart. If the real cluster still needs that restart, the simulated
             # durations do not apply to it.
-            is_already_done = all(step.satisfied(view) for step in (progress.step, *told))
+            is_already_done = all(step.satisfied(view) for step in (progress.step, *env_steps))
             is_faithful &= is_already_done or _has_no_pods(progress.step)
         if progress.kind == "started":
             step_start = progress.at
@@ -113,7 +113,7 @@ def _simulate(plan: Plan, view: ClusterView) -> Durations:
     except WaitTimeout:
         return UNKNOWN_DURATIONS
     client = executor.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     try:
         run(executor, plan, watch=watch)
     except Interrupted:  # The operator has interrupted the command, so this is not a result of the simulation.
@@ -124,8 +124,8 @@ def _simulate(plan: Plan, view: ClusterView) -> Durations:
             return Durations(tuple(seconds), problem)
         if _is_partially_changed(view):  # The failure concerns the simulator's healthy cluster, and not this one.
             return UNKNOWN_DURATIONS
-        told = f"the simulation, which starts from a healthy cluster, failed at step {len(seconds) + 1}: {problem}"
-        return Durations(unavailable_reason=told)
+        reason = f"the simulation, which starts from a healthy cluster, failed at step {len(seconds) + 1}: {problem}"
+        return Durations(unavailable_reason=reason)
     history = client.stop()
     waits = tuple(map(history.longest_stall, DATABASES))
     return Durations(tuple(seconds), longest_stalls=waits, sizes=spec.sizes) if is_faithful else UNKNOWN_DURATIONS

@@ -75,8 +75,10 @@ def measure_exposure(case: Case) -> Exposure:
             if progress.kind == "started":
                 log.start_step(progress.number, progress.step.title)
 
-        plan = build_plan(case.wanted, lab.view(), lab.files)
-        lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
+        plan = build_plan(case.request, lab.view(), lab.files)
+        lab.client().start(
+            skips_idle_writes=True
+        )  # Run a client as a rehearsal does, so that event timing is the same.
         has_finished = True
         try:
             Runner(log, plan, watch=watch, pace=Pace(case.pace)).run()
@@ -86,7 +88,7 @@ def measure_exposure(case: Case) -> Exposure:
             has_finished = False
     if not log.periods:
         return Exposure((), False, case.spec.members, case.spec.members)
-    is_rebuilt = case.wanted.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE)
+    is_rebuilt = case.request.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE)
     return summarize_periods(log.periods, has_finished=has_finished, is_rebuilt=is_rebuilt)
 
 
@@ -185,7 +187,7 @@ class FailureCost:
         if summary.has_failed or summary.verdict is Verdict.LAID:
             self.unrecovered += 1
             return
-        name = summary.case.hits[0].trouble
+        name = summary.case.planned_faults[0].fault_name
         if summary.without > self.longest_outage.setdefault(name, summary).without:
             self.longest_outage[name] = summary
         if max(summary.stalls) > max(self.longest_stall.setdefault(name, summary).stalls):
@@ -194,9 +196,9 @@ class FailureCost:
 
 def _is_single_fault_at_zero_tolerance(summary: RunSummary) -> bool:
     # With partial healing, every fault lasts until the end of the run, so its duration says nothing about the step.
-    if len(summary.case.hits) != 1 or summary.case.core or summary.verdict is Verdict.VOID:
+    if len(summary.case.planned_faults) != 1 or summary.case.core or summary.verdict is Verdict.VOID:
         return False
     if not summary.moments:  # The runs of a script do not record the state at the time of the fault.
-        hit = summary.case.hits[0]
-        return hit.position is Position.TOLERANCE and hit.tolerance == 0 and bool(hit.node)
+        fault = summary.case.planned_faults[0]
+        return fault.position is Position.TOLERANCE and fault.tolerance == 0 and bool(fault.node)
     return any(context.tolerance == 0 and context.role in (LEADER, MEMBER) for context in summary.moments)

@@ -39,8 +39,8 @@ def run(cases: Iterable[Case], results: ResultsByCase, should_stop: Callable[[],
     """
     groups: dict[Case, list[Case]] = {}
     for case in cases:
-        if case.hits:
-            groups.setdefault(replace(case, hits=()), []).append(case)
+        if case.planned_faults:
+            groups.setdefault(replace(case, planned_faults=()), []).append(case)
     gc_was_enabled = gc.isenabled()
     gc.disable()  # Both the shared run and its children are too short to need garbage collection.
     try:
@@ -65,7 +65,7 @@ def _run_and_fork(
         In the child, ``result_fd`` is set to the pipe to which it must write its summary.
         """
         nonlocal cpu_start, result_fd
-        for case in [candidate for candidate in pending if any(map(is_due, candidate.hits))]:
+        for case in [candidate for candidate in pending if any(map(is_due, candidate.planned_faults))]:
             if should_stop():
                 raise _Over
             pending.remove(case)

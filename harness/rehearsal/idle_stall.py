@@ -26,12 +26,12 @@ def measure_idle_stall(case: Case, is_stopped: Callable[[], bool] = lambda: Fals
     Return None if no comparison is possible, or if ``is_stopped`` returns true before all members were tried.
     """
     # A recovery starts without quorum, so its idle cluster accepts no writes even without the fault.
-    if len(case.hits) != 1 or case.wanted.verb == PlanVerb.RECOVER:
+    if len(case.planned_faults) != 1 or case.request.verb == PlanVerb.RECOVER:
         return None
-    fault = catalogue.get_fault(case.hits[0].trouble)
+    fault = catalogue.get_fault(case.planned_faults[0].fault_name)
     if not fault.faults or fault in catalogue.MISCONFIGURATIONS:
         return Stall(0.0, case)  # An idle cluster has neither a run nor a new node that this fault could affect.
-    if fault.hands is catalogue.OperatorFault.NODE_DELETED:
+    if fault.operator_fault is catalogue.OperatorFault.NODE_DELETED:
         fault = catalogue.get_fault("node-loss")  # An idle cluster has no old node, so any member can be the lost one.
     # The lab ends all faults after the last step, so it would restore a lost node immediately. A pause between two
     # read-only steps keeps the node down.
@@ -42,7 +42,7 @@ def measure_idle_stall(case: Case, is_stopped: Callable[[], bool] = lambda: Fals
         if is_stopped():
             return None
         idle = idle_cluster_case(case.spec, fault.name, node, seed=case.seed, move_leader=case.moved)
-        idle = replace(idle, wanted=replace(idle.wanted, given=plan), pace=pause, core=case.core)
+        idle = replace(idle, request=replace(idle.request, given=plan), pace=pause, core=case.core)
         summary = single_run.run(idle)
         if summary.verdict is not Verdict.VOID:
             stalls.append(Stall.from_summary(summary))

@@ -28,7 +28,7 @@ WRONG_LEADER_INVARIANTS = frozenset(("S1", "S5", "S6", "S17", "S18", "P14"))
 
 SYMPTOMS: dict[KnownIssue, Callable[[RunSummary], bool]] = {
     STUCK_JOINING: lambda run: run.verdict is Verdict.STUCK and bool(run.case.new_node),
-    LEFT_TOO_EARLY: lambda run: run.ends_without_quorum and run.case.wanted.procedure == ProcedureName.SCRIPT,
+    LEFT_TOO_EARLY: lambda run: run.ends_without_quorum and run.case.request.procedure == ProcedureName.SCRIPT,
     PRE_VOTE_COUNTED: lambda run: not WRONG_LEADER_INVARIANTS.isdisjoint(violated_invariants(run)),
 }
 """The symptom of each simulated bug. Only a script can run ``cluster/leave``."""
@@ -57,7 +57,7 @@ def explain_ovs_bug(failed: RunSummary, run: Callable[[Case], RunSummary] = sing
         fixed_spec = replace(spec, versions=replace(spec.versions, ovs=fixed_release))
         if run(replace(failed.case, spec=fixed_spec)).verdict in (Verdict.DONE, Verdict.REFUSED):
             return (
-                f"in OVS {major}.{minor}.{patch}, {bug.words} (fixed in openvswitch/ovs {bug.commit}); "
+                f"in OVS {major}.{minor}.{patch}, {bug.description} (fixed in openvswitch/ovs {bug.commit}); "
                 f"this run passes with --ovs {fixed_release} ({EXPLAIN_COMMAND})"
             )
     return ""

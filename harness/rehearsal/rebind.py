@@ -70,7 +70,7 @@ def translate_to_backend(case: Case, backend: str) -> Case:
 
     Raises the errors of :func:`harness.rehearsal.lab_setup.open_lab`.
     """
-    plan = case.wanted.given or case.wanted.saved
+    plan = case.request.given or case.request.saved
     if plan is None or backend == "sim":
         return case
     healthy_case = replace(case, moved=False, spec=replace(case.spec, down=(), leaders=()))
@@ -88,9 +88,11 @@ def translate_to_backend(case: Case, backend: str) -> Case:
     steps = tuple(translate_step(step.as_dict(), {}, addresses) for step in plan.steps)
     translated = replace(plan, old=old, new=new, steps=steps)
     request = (
-        replace(case.wanted, saved=translated) if case.wanted.given is None else replace(case.wanted, given=translated)
+        replace(case.request, saved=translated)
+        if case.request.given is None
+        else replace(case.request, given=translated)
     )
-    return replace(case, wanted=request)
+    return replace(case, request=request)
 
 
 def _addresses(plan: Plan) -> list[str]:

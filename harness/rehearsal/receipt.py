@@ -112,7 +112,7 @@ def build_receipt(
         determinism: The result of the determinism check.
     """
     determinism = determinism if determinism is not None else DeterminismCheck()
-    request = case.wanted
+    request = case.request
     verdict = decide_verdict(tally, determinism, stopped, faults=faults, pairs=pairs)
     return {
         "kind": RECEIPT_KIND,
@@ -183,7 +183,7 @@ def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:
         "alike": determinism.identical_runs,
         "deterministic": not determinism.differing,
         "differing": [
-            {"faults": [str(fault) for fault in mismatch.case.hits], "tape": str(mismatch.case.source)}
+            {"faults": [str(fault) for fault in mismatch.case.planned_faults], "tape": str(mismatch.case.source)}
             for mismatch in determinism.differing
         ],
     }
@@ -209,7 +209,7 @@ def lab_data(spec: ClusterSpec) -> dict[str, Any]:
 def worst_metrics_data(tally: RehearsalTally) -> dict[str, Any]:
     """Serialize the worst value of each metric, in simulated seconds, with the faults of the run that produced it."""
     return {
-        name: {"seconds": worst.seconds, "faults": [str(fault) for fault in worst.case.hits]}
+        name: {"seconds": worst.seconds, "faults": [str(fault) for fault in worst.case.planned_faults]}
         for name, worst in tally.worst.items()
     }
 

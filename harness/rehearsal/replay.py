@@ -40,7 +40,7 @@ def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None =
     cpu_start, tape = time.process_time(), case.tape()
     with closing(open_lab(case, backend, tape)) as lab:
         if recorder is not None:
-            lab.overhear(recorder.record_message)
+            lab.subscribe_to_messages(recorder.record_message)
         run = RehearsalRun(case, lab, tape, recorder)
         unlisted_log = UnlistedLeaderLog()
         run.send_views_to(unlisted_log.observe)

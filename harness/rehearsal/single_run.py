@@ -196,8 +196,8 @@ class RunSummary:
     def is_unacceptable_refusal(self) -> bool:
         """Whether a Python procedure or an export refused to run although the cluster had no fault."""
         case = self.case
-        is_fault_free = not (case.hits or case.spec.down or faulty_nodes(case.spec))
-        must_complete = is_python_procedure(case.wanted.procedure) or case.export is not None
+        is_fault_free = not (case.planned_faults or case.spec.down or faulty_nodes(case.spec))
+        must_complete = is_python_procedure(case.request.procedure) or case.export is not None
         return self.verdict is Verdict.REFUSED and is_fault_free and must_complete
 
 
@@ -235,7 +235,7 @@ def _run_in_new_lab(
     cpu_start = time.process_time()
     with closing(open_lab(case, backend, tape)) as lab:
         if recorder is not None:
-            lab.overhear(recorder.record_message)
+            lab.subscribe_to_messages(recorder.record_message)
         trial = RehearsalRun(case, lab, tape, recorder)
         trial.execute()
         return trial.summary(cpu_start, tell=tell), trial.history
@@ -262,10 +262,10 @@ class RehearsalRun:
         self._oracle = Oracle(case, lab)
         observer = self._oracle.observer
         observer.trace = self._trace = RunTrace(lab.now())
-        self._waiver = StallWaiver(observer, is_accepted=case.wanted.accepts_outage)
+        self._waiver = StallWaiver(observer, is_accepted=case.request.accepts_outage)
         self._timeline = Timeline(observer, recorder)
         self._injector = FaultInjector(lab, observer, self._timeline, case, reached)
-        self._request = case.wanted
+        self._request = case.request
         self._export_operator = case.export.create_operator(lab) if case.export is not None else None
         self._outcomes: list[str] = []
         self._history: History | None = None
@@ -298,7 +298,7 @@ class RehearsalRun:
 
     def execute(self) -> None:
         client = self._lab.client()
-        client.start(sparing=True)
+        client.start(skips_idle_writes=True)
         try:
             self._attempt()
             self._injector.prepare_for_retry()
@@ -322,8 +322,10 @@ class RehearsalRun:
 
         The final check cannot find these problems, because the rehearsal ends every fault before it.
         """
-        hits = [hit for hit in self._case.hits if catalogue.get_fault(hit.trouble) in MISCONFIGURATIONS]
-        if len(hits) != 1 or len(self._case.hits) != 1 or not any(self._injector.effects):
+        planned_faults = [
+            fault for fault in self._case.planned_faults if catalogue.get_fault(fault.fault_name) in MISCONFIGURATIONS
+        ]
+        if len(planned_faults) != 1 or len(self._case.planned_faults) != 1 or not any(self._injector.effects):
             return
         client, problems = self._lab.client(), []
         if is_done := self._outcomes[-1] == "done":
@@ -342,9 +344,9 @@ class RehearsalRun:
         hide that it stops every time.
         """
         case = self._case
-        if is_python_procedure(case.wanted.procedure) or (case.export and is_guarded(case.wanted.procedure)):
-            return bool(case.hits or case.spec.down or faulty_nodes(case.spec))
-        return is_guarded(case.wanted.procedure)
+        if is_python_procedure(case.request.procedure) or (case.export and is_guarded(case.request.procedure)):
+            return bool(case.planned_faults or case.spec.down or faulty_nodes(case.spec))
+        return is_guarded(case.request.procedure)
 
     @property
     def _pending(self) -> PendingSteps | None:
@@ -431,7 +433,7 @@ class RehearsalRun:
                 # Before the second retry, end the faults. The plan may be waiting for a machine that is down.
                 self._heal()
             action = "runs the same command again"
-            if self._request.mend and not self._case.wanted.mend:
+            if self._request.reconcile and not self._case.request.reconcile:
                 action = "runs the command again with --reconcile"
             if self._export_operator is not None and self._export_operator.resume_command:
                 action = f"runs {self._export_operator.resume_command}"
@@ -441,7 +443,11 @@ class RehearsalRun:
                 action = "finishes the change with ovnswap apply"
             elif replace(self._request, pending=self._pending).resumes_stored_plan:
                 action = "applies the saved plan again"
-            elif self._case.hits and is_python_procedure(self._request.procedure) and self._request.function is None:
+            elif (
+                self._case.planned_faults
+                and is_python_procedure(self._request.procedure)
+                and self._request.function is None
+            ):
                 # Only the saved steps of this Python procedure are available, not its code. They cannot adapt to a
                 # partially applied change, so resume with the built-in procedure.
                 self._request = replace(self._request, procedure=ProcedureName.GUARDED, given=None, saved=None)
@@ -460,7 +466,7 @@ class RehearsalRun:
         if self._outcomes[-1] != "refused":
             return
         with suppress(BadInput):
-            for request in (self._request, replace(self._request, mend=True)):
+            for request in (self._request, replace(self._request, reconcile=True)):
                 self._request = request
                 if not self._plan().refusals:
                     self._timeline.log_event(
@@ -475,7 +481,9 @@ class RehearsalRun:
         # Wait for temporary faults to expire. With partial healing, they last until _heal instead.
         if not self._case.core:
             self._lab.sleep(
-                max((catalogue.get_fault(fault.trouble).duration for fault in self._case.hits), default=0.0)
+                max(
+                    (catalogue.get_fault(fault.fault_name).duration for fault in self._case.planned_faults), default=0.0
+                )
             )
         self._heal()
         self._injector.await_other_actors(SECOND_OPERATOR_TIMEOUT)
@@ -496,7 +504,7 @@ class RehearsalRun:
         Only the statuses of running servers then show a second cluster (property S15). The kubelet's back-off would
         otherwise decide whether the final check finds it.
         """
-        if self._case.wanted.verb not in (PlanVerb.RECOVER, PlanVerb.RESTORE):
+        if self._case.request.verb not in (PlanVerb.RECOVER, PlanVerb.RESTORE):
             return
 
         def has_none_waiting() -> bool:
@@ -513,7 +521,10 @@ class RehearsalRun:
 
         A health check is not enough, because the cluster looks healthy between two pod restarts.
         """
-        if not any(catalogue.get_fault(fault.trouble).hands is OperatorFault.TEMPLATE for fault in self._case.hits):
+        if not any(
+            catalogue.get_fault(fault.fault_name).operator_fault is OperatorFault.TEMPLATE
+            for fault in self._case.planned_faults
+        ):
             return
 
         def has_finished() -> bool:
@@ -530,7 +541,7 @@ class RehearsalRun:
     def _heal(self) -> None:
         """End all faults. If the case allows it, a random subset of the nodes stays broken."""
         # Healing also powers on a node that is lost permanently. A real cluster would stay as it is now.
-        ends_permanent_fault = not self._has_healed and any(map(_is_permanent, self._case.hits))
+        ends_permanent_fault = not self._has_healed and any(map(_is_permanent, self._case.planned_faults))
         if ends_permanent_fault:
             self._has_lost_quorum_permanently = not _has_running_majority(self._lab.view())
         self._has_healed = True
@@ -567,7 +578,7 @@ class RehearsalRun:
 
     def evaluate(self) -> tuple[Verdict, tuple[Reason, ...]]:
         """Return the verdict and its reasons. The verdict is ``VOID`` if no fault was injected or had an effect."""
-        effects = self._injector.effects or [False] * len(self._case.hits)
+        effects = self._injector.effects or [False] * len(self._case.planned_faults)
         return self._oracle.verdict(effects, self._history, self._plan)
 
     # -- Summary --
@@ -619,7 +630,7 @@ class RehearsalRun:
         return self._create_explainer().explain(violations, reasons)
 
     def _create_explainer(self) -> FailureExplainer:
-        is_python = is_python_procedure(self._case.wanted.procedure)
+        is_python = is_python_procedure(self._case.request.procedure)
         return FailureExplainer(self._oracle.observer, names_step_classes=is_python)
 
     def _compute_digest(self, history: History) -> str:
@@ -629,12 +640,12 @@ class RehearsalRun:
         return hashlib.sha256(json.dumps([self._tape.taken, events, writes]).encode()).hexdigest()[:16]
 
     def _event_log(self) -> tuple[Event, ...]:
-        events = [*self._timeline.events, *(action.event for action in self._lab.told())]
+        events = [*self._timeline.events, *(action.event for action in self._lab.list_events())]
         return tuple(sorted(events, key=lambda event: event.at))
 
 
 def _is_permanent(planned: PlannedFault) -> bool:
-    fault = catalogue.get_fault(planned.trouble)
+    fault = catalogue.get_fault(planned.fault_name)
     return partial_heal.is_lasting(fault.kinds) and not fault.duration
 
 
@@ -669,11 +680,11 @@ def affected_nodes(case: Case) -> tuple[str, ...]:
     A target is a node name or a description such as ``nb-leader``. Descriptions are returned as they are, because the
     node that they match is only known during the run.
     """
-    return tuple(dict.fromkeys(fault.node for fault in case.hits if fault.node))
+    return tuple(dict.fromkeys(fault.node for fault in case.planned_faults if fault.node))
 
 
-def role_abbreviations(wanted: PlanRequest, view: ClusterView) -> dict[str, str]:
+def role_abbreviations(request: PlanRequest, view: ClusterView) -> dict[str, str]:
     """Map the address of each departing node to "L" and of each joining node to "N"."""
-    departing, joining = departing_and_joining_nodes(wanted)
+    departing, joining = departing_and_joining_nodes(request)
     letters = [(name, "L") for name in departing] + [(name, "N") for name in joining]
     return {node.address: letter for name, letter in letters if (node := view.node(name)) is not None}

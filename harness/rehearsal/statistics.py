@@ -30,7 +30,7 @@ FaultStepCombination = tuple[int, str]
 
 def fault_step_combinations(cases: Iterable[Case]) -> frozenset[FaultStepCombination]:
     """Return the (step number, fault type) combinations that ``cases`` test."""
-    return frozenset((fault.step, fault.trouble) for case in cases for fault in case.hits)
+    return frozenset((fault.step, fault.fault_name) for case in cases for fault in case.planned_faults)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,10 +134,10 @@ class RehearsalTally:
         self.runs += 1
         self.exposure_cost.add(summary)
         self.worst_stalls.add(summary)
-        self.skipped_handovers.add(summary.switch_restarts, summary.case.hits)
+        self.skipped_handovers.add(summary.switch_restarts, summary.case.planned_faults)
         self.skipped_steps.update(summary.skipped_steps or ())
         self.verdicts[summary.verdict] += 1
-        name = ", ".join(fault.trouble for fault in summary.case.hits) or "none"
+        name = ", ".join(fault.fault_name for fault in summary.case.planned_faults) or "none"
         self.by_fault.setdefault(name, Counter())[summary.verdict] += 1
         nb, sb = self.stalls.get(name, (0.0, 0.0))
         self.stalls[name] = max(nb, summary.stalls[0]), max(sb, summary.stalls[1])
@@ -183,7 +183,7 @@ class RehearsalTally:
 
 def _has_lost_quorum(summary: RunSummary) -> bool:
     """Return whether a run with faults lost quorum. A recovery does not count, because it starts without quorum."""
-    if not summary.case.hits or summary.case.wanted.verb == PlanVerb.RECOVER:
+    if not summary.case.planned_faults or summary.case.request.verb == PlanVerb.RECOVER:
         return False
     return summary.without > 0 or summary.ends_without_quorum
 

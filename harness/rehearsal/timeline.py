@@ -50,12 +50,12 @@ class Timeline:
         """Return the lowest number of server failures that either database could tolerate during the run."""
         return min(self._margin.lowest.values(), default=99)
 
-    def log_event(self, at: float, words: str, kind: MarkKind = MarkKind.RUN) -> None:
-        self.add_event(Event(at, words), kind)
+    def log_event(self, at: float, description: str, kind: MarkKind = MarkKind.RUN) -> None:
+        self.add_event(Event(at, description), kind)
 
     def add_event(self, event: Event, kind: MarkKind = MarkKind.RUN) -> None:
         self.events.append(event)
-        if kind is MarkKind.HANDS and self._observer.trace is not None:
+        if kind is MarkKind.OPERATOR and self._observer.trace is not None:
             self._observer.trace.interference.append(event)
         if self._recorder is not None:
             is_step_start = event.kind is EventKind.STEP_STARTED

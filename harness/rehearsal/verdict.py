@@ -124,21 +124,21 @@ class Oracle:
     """
 
     def __init__(self, case: Case, lab: LabExecutor) -> None:
-        self._request = case.wanted
+        self._request = case.request
         self._new_node = case.new_node
         self._lab = lab
         self.before = view = lab.view()
-        self._departing, self._joining = departing_and_joining_nodes(case.wanted)
+        self._departing, self._joining = departing_and_joining_nodes(case.request)
         self._members = frozenset(node.address for node in view.labelled())
         self.context = RunContext(
-            leaves="".join(_addresses(view, self._departing)) if case.wanted.verb != PlanVerb.RECOVER else "",
+            leaves="".join(_addresses(view, self._departing)) if case.request.verb != PlanVerb.RECOVER else "",
             comes="".join(_addresses(view, self._joining)),
-            gated=is_guarded(case.wanted.procedure),
-            waived=case.wanted.accepts_outage,
+            gated=is_guarded(case.request.procedure),
+            waived=case.request.accepts_outage,
             forgiven=frozenset(_addresses(view, (*case.spec.down, *faulty_nodes(case.spec)))),
         )
-        is_repair = case.wanted.verb == PlanVerb.REPAIR and view.node(case.wanted.node) is not None
-        self.context.record_initial_state(view, lab.files(case.wanted.node) if is_repair else None)
+        is_repair = case.request.verb == PlanVerb.REPAIR and view.node(case.request.node) is not None
+        self.context.record_initial_state(view, lab.files(case.request.node) if is_repair else None)
         self.context.set_aside = lab.rows_aside
         self.context.last_copies = last_copies(lab, view)
         self.context.copies = lab.copies if Capability.SIMULATED_SERVERS in lab.capabilities else None
@@ -146,7 +146,7 @@ class Oracle:
         self.observer = Observer(lab, self.monitor)
         self._last = self.reason = ""
         # A repair or a recovery starts from a fault, which may already have stopped the writes.
-        repairs_fault = case.wanted.verb not in MEMBERSHIP_VERBS and bool(self.context.forgiven)
+        repairs_fault = case.request.verb not in MEMBERSHIP_VERBS and bool(self.context.forgiven)
         self._limit = NO_STALL_LIMIT if repairs_fault else StallLimit(case.max_stall)
         self.outage: WriteOutage | None = None
         """The write outage that fails the run, if nothing else does."""
@@ -168,20 +168,22 @@ class Oracle:
         self.observer.ended(how, reason, acts)
 
     def verdict(
-        self, hits: Sequence[bool], history: History | None, plan: Callable[[], Plan]
+        self, fault_effects: Sequence[bool], history: History | None, plan: Callable[[], Plan]
     ) -> tuple[Verdict, tuple[Reason, ...]]:
         """Return the verdict and its reasons.
 
         The run is void if no injected fault had an effect. Otherwise, a safety violation takes precedence, regardless
         of how the procedure ended.
 
-        ``hits`` indicates whether each fault had an effect. ``plan`` creates the plan again, or raises
+        ``fault_effects`` indicates whether each fault had an effect. ``plan`` creates the plan again, or raises
         :class:`NothingToDo`.
         """
-        return give_verdict(self._collect_findings(hits, history, plan))
+        return give_verdict(self._collect_findings(fault_effects, history, plan))
 
-    def _collect_findings(self, hits: Sequence[bool], history: History | None, plan: Callable[[], Plan]) -> RunFindings:
-        self.context.hits = list(hits)
+    def _collect_findings(
+        self, fault_effects: Sequence[bool], history: History | None, plan: Callable[[], Plan]
+    ) -> RunFindings:
+        self.context.fault_effects = list(fault_effects)
         end = replace(self._read_end_state(history), tool=check_files(self._lab))
         self.observer.look(end.view)
         has_leaders = all(end.view.leader(database) is not None for database in DATABASES)
@@ -206,7 +208,7 @@ class Oracle:
         with suppress(BadInput):
             must_finish |= self._changed and self._request.given is None and not plan().refusals
         # Third, a user's Python procedure must not give up after a change if no fault was injected.
-        must_finish |= self._changed and not hits and is_python_procedure(self._request.procedure)
+        must_finish |= self._changed and not fault_effects and is_python_procedure(self._request.procedure)
         # In any other situation, a refused command passes as long as both databases have quorum. The cluster still
         # works, and the error message tells the operator what to fix.
         if self._last == "refused" and tolerance >= 0 and not must_finish:
@@ -233,7 +235,7 @@ class Oracle:
         return RunFindings(leftovers=problems)
 
     def _evaluate(self, end: EndState, history: History | None) -> Evaluation:
-        return evaluate_run(self.observer, end, history, NO_STALL_LIMIT if self.context.hits else self._limit)
+        return evaluate_run(self.observer, end, history, NO_STALL_LIMIT if self.context.fault_effects else self._limit)
 
     def _end_state_violations(self, evaluation: Evaluation, history: History | None) -> Sequence[Violation]:
         """Return the violations of the expected end state. An attempt that stopped or was killed can be one of them."""
@@ -306,15 +308,15 @@ def _addresses(view: ClusterView, names: Sequence[str]) -> list[str]:
     return [node.address for name in names if (node := view.node(name)) is not None]
 
 
-def departing_and_joining_nodes(wanted: PlanRequest) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def departing_and_joining_nodes(request: PlanRequest) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the names of the departing nodes and of the joining nodes."""
-    match wanted.verb:
+    match request.verb:
         case PlanVerb.REMOVE:
-            return (wanted.node,), ()
+            return (request.node,), ()
         case PlanVerb.ADD | PlanVerb.READDRESS:
-            return (), (wanted.node,)
+            return (), (request.node,)
         case PlanVerb.RECOVER:
-            return wanted.gone, ()
+            return request.gone, ()
         case PlanVerb.LOOK | PlanVerb.REPAIR:
             return (), ()
-    return (wanted.node,), (wanted.spare,)
+    return (request.node,), (request.spare,)

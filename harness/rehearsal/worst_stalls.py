@@ -33,7 +33,7 @@ class Stall:
     def rank(self) -> tuple[bool, float, str, str]:
         """The sort key that puts the worst stall last."""
         # Parallel runs finish in any order, so the case decides a tie.
-        return self.needs_repair, self.seconds, " ".join(map(str, self.case.hits)), str(self.case.source)
+        return self.needs_repair, self.seconds, " ".join(map(str, self.case.planned_faults)), str(self.case.source)
 
 
 @dataclass(slots=True)
@@ -45,10 +45,13 @@ class WorstStalls:
 
     def add(self, summary: RunSummary) -> None:
         """Consider the run, unless it is exempt or its fault had no effect. Reports list exempt runs as risks."""
-        if not summary.case.hits or summary.verdict in (Verdict.LAID, Verdict.VOID):
+        if not summary.case.planned_faults or summary.verdict in (Verdict.LAID, Verdict.VOID):
             return
         stall = Stall.from_summary(summary)
-        if any(catalogue.get_fault(hit.trouble).interference is not Interference.NONE for hit in summary.case.hits):
+        if any(
+            catalogue.get_fault(fault.fault_name).interference is not Interference.NONE
+            for fault in summary.case.planned_faults
+        ):
             self.with_other_actor = select_worse(self.with_other_actor, stall)
         else:
             self.with_fault = select_worse(self.with_fault, stall)

@@ -64,7 +64,7 @@ def rehearsal_page(
     """
     with closing(open_lab(rehearsal.case)) as lab:
         view = lab.view()
-        plan = build_plan(rehearsal.case.wanted, view, lab.files)
+        plan = build_plan(rehearsal.case.request, view, lab.files)
     if steps:
         plan = replace(plan, steps=tuple(steps))
     fault_free = fault_free or single_run.run(rehearsal.case)
@@ -77,7 +77,7 @@ def rehearsal_page(
     other_failures = _other_failures_table(rehearsal, len(recordings))
     worst = find_worst_failure(rehearsal)
     return Page(
-        title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure",
+        title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.request.procedure} procedure",
         verdict=rehearsal.verdict,
         summary=short_verdict_line(rehearsal).removeprefix("verdict: ").removeprefix(f"{rehearsal.verdict}: "),
         conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),

@@ -85,14 +85,14 @@ MAX_FAULTS_LISTED = 5
 
 def subject(case: Case) -> str:
     """Return the procedure's command-line arguments, such as ``replace OLD --with NEW``."""
-    return case.wanted.subject
+    return case.request.subject
 
 
 def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str = "sim") -> str:
     """Return the command that replays ``case`` and prints its event log."""
-    is_script = case.wanted.procedure == ProcedureName.SCRIPT
+    is_script = case.request.procedure == ProcedureName.SCRIPT
     is_from_file = is_script or replay_arguments.subject != subject(case)
-    line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.wanted.subject_arguments)]
+    line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.request.subject_arguments)]
     line += ["--as-is"] if is_script else []
     line += ["--use-sandbox"] if replay_arguments.uses_sandbox else []
     for stub in replay_arguments.stubs:
@@ -101,12 +101,12 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
         line += ["--node", replay_arguments.node]
     line += ["--verb", replay_arguments.verb] if replay_arguments.verb else []
     if not is_from_file:
-        line += ["--procedure", case.wanted.procedure] if case.wanted.procedure != ProcedureName.GUARDED else []
-        line += ["--accept-stall"] * case.wanted.accept_stall + ["--reconcile"] * case.wanted.mend
-        line += ["--defer-ovs-restart"] * case.wanted.defer_ovs_restart
-        line += ["--fewest-restarts"] * case.wanted.fewest_restarts
-        if case.wanted.at_once:
-            line += ["--ovs-batch-size", str(case.wanted.at_once)]
+        line += ["--procedure", case.request.procedure] if case.request.procedure != ProcedureName.GUARDED else []
+        line += ["--accept-stall"] * case.request.accept_stall + ["--reconcile"] * case.request.reconcile
+        line += ["--defer-ovs-restart"] * case.request.defer_ovs_restart
+        line += ["--fewest-restarts"] * case.request.fewest_restarts
+        if case.request.at_once:
+            line += ["--ovs-batch-size", str(case.request.at_once)]
     spec = case.spec  # Add options only for values that differ from DEFAULT_LAB.
     for name in replay_arguments.cluster_files:
         line += ["--from", name]
@@ -130,7 +130,7 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     for option, release in case.spec.versions.options(ovs=backend == "sim").items():
         line += [option, release]
     line += ["--pace", f"{case.pace:g}"] if case.pace else []
-    line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.hits else []
+    line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.planned_faults else []
     line += ["--leaders", ",".join(spec.leaders)] if spec.leaders else []
     line += ["--other-leader"] if case.moved else []
     if backend != "sim":
@@ -140,15 +140,15 @@ def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str =
     elif case.seed is not None:
         line += ["--seed", str(case.seed)]
     line += ["--partial-heal"] if case.core else []
-    line += ["--no-faults"] if not case.hits and "--replay-schedule" not in line else []
-    for planned in case.hits:
+    line += ["--no-faults"] if not case.planned_faults and "--replay-schedule" not in line else []
+    for planned in case.planned_faults:
         line += ["--at", str(planned)]
     return shlex.join([*line, *(["--", *replay_arguments.arguments] if replay_arguments.arguments else [])])
 
 
 def stall_replay_command(rehearsal: Rehearsal, case: Case) -> str:
     """Return the command that replays ``case`` on the backend that measured its stall."""
-    backend = rehearsal.backend if case.hits else "sim"  # The run without faults is always simulated.
+    backend = rehearsal.backend if case.planned_faults else "sim"  # The run without faults is always simulated.
     return replay_command(case, rehearsal.options, backend)
 
 
@@ -291,7 +291,7 @@ def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
         yield Remark("limits", rehearsal.stopped)
     stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
     yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
-    if rehearsal.case.wanted.accept_stall:
+    if rehearsal.case.request.accept_stall:
         yield Remark("limits", "--accept-stall waives quorum loss and write stalls", "--accept-stall")
 
 
@@ -326,9 +326,12 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
     """Yield the worst metrics, each with the faults that caused it, then the rehearsed plan and the environment."""
     tally, determinism = rehearsal.tally, rehearsal.again
     for name, worst in tally.worst.items():
-        where = ", ".join(f"{fault.trouble} at step {fault.step}" for fault in worst.case.hits) or "no fault"
+        where = (
+            ", ".join(f"{fault.fault_name} at step {fault.step}" for fault in worst.case.planned_faults) or "no fault"
+        )
         yield f"longest {METRIC_NAMES[name]}: {worst.seconds:.0f} s ({where})"
-    yield f"rehearsed: {subject(rehearsal.case)}, {rehearsal.case.wanted.procedure} procedure (plan {rehearsal.digest})"
+    procedure = rehearsal.case.request.procedure
+    yield f"rehearsed: {subject(rehearsal.case)}, {procedure} procedure (plan {rehearsal.digest})"
     yield f"on: {rehearsal.where}"
     if rehearsal.stopped:
         yield f"incomplete: {rehearsal.stopped}"
@@ -346,7 +349,8 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
             f"{determinism.identical_runs} with the same result"
         )
     for mismatch in determinism.differing[:MAX_TRACED_FAILURES]:
-        yield f"  different result: {' '.join(map(str, mismatch.case.hits)) or 'no fault'}, {mismatch.case.source}"
+        faults = " ".join(map(str, mismatch.case.planned_faults)) or "no fault"
+        yield f"  different result: {faults}, {mismatch.case.source}"
     if tally.by_invariant:
         yield "failures: " + ", ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items()))
 
@@ -356,7 +360,7 @@ def describe_gaps(rehearsal: Rehearsal) -> str:
 
     A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
     """
-    if unselected := [name for name in catalogue.FAULTS if name not in rehearsal.troubles]:
+    if unselected := [name for name in catalogue.FAULTS if name not in rehearsal.fault_names]:
         if len(unselected) == len(catalogue.FAULTS):
             return f"the {len(unselected)} fault types that apply at each step were not selected"
         return f"{len(unselected)} of {len(catalogue.FAULTS)} fault types were not selected"
@@ -427,7 +431,7 @@ def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
     lines = ["", "failures attributed to the fault, not to the procedure (see ovnswap explain exempt):"]
     for failure in tally.attributed_failures:
         faults = _list_faults(failure)
-        first = ", ".join(str(fault) for fault in failure.shortest_run.case.hits)
+        first = ", ".join(str(fault) for fault in failure.shortest_run.case.planned_faults)
         lines.append(f"    {_format_count(failure.count)} ({faults}), for example at {first}: {clean(failure.example)}")
         lines.append(f"        {failure.attribution_reason}")
     return lines
@@ -570,7 +574,7 @@ def event_log_lines(summary: RunSummary) -> Iterator[str]:
 
 
 def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
-    tally, request = rehearsal.tally, rehearsal.case.wanted
+    tally, request = rehearsal.tally, rehearsal.case.request
     return {
         "apiVersion": API_VERSION,
         "kind": "Rehearsal",
@@ -594,7 +598,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "outcome": rehearsal.verdict,
         "partial": rehearsal.stopped or None,
         "coverage": {"cellsTried": len(tally.tried), "cells": rehearsal.cells},
-        "faultsChosen": list(rehearsal.troubles),
+        "faultsChosen": list(rehearsal.fault_names),
         "failuresByInvariant": dict(sorted(tally.by_invariant.items())),
         "worst": worst_metrics_data(tally),
         "stalls": stall_data(rehearsal, partial(stall_replay_command, rehearsal)),

@@ -337,7 +337,7 @@ def outcome_page(run: RunOutcome, command_line: str) -> Page:
     if run.error is not None:
         reasons = (str(run.error), *reasons)
         recorder.end_attempt(run.verdict)
-        kind = MarkKind.HANDS if run.exit_code in (ExitCode.STOPPED_SAFE, ExitCode.INTERRUPTED) else MarkKind.BAD
+        kind = MarkKind.OPERATOR if run.exit_code in (ExitCode.STOPPED_SAFE, ExitCode.INTERRUPTED) else MarkKind.BAD
         last = next((step.started if step.ended is None else step.ended for step in reversed(run.steps)), 0.0)
         recorder.record_event(last, kind, f"{run.verdict}: {run.error.seen}")
     recording = recorder.recording(run.backend, run.verdict, reasons, run.history)

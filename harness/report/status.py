@@ -14,7 +14,7 @@ from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.preflight import Advice, Check
 from harness.cluster.unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.view import DatabaseCopy
-from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_HELD_ROLLOUT
+from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_DELAYED_ROLLOUT
 from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
@@ -196,11 +196,11 @@ def build_status_report(
 
 
 def _advise_pause_first(view: ClusterView, change: IncompleteChange) -> IncompleteChange:
-    """Return ``change`` with a pause as its first action, if the rollout is held and no run is going to pause it."""
+    """Return ``change`` with a pause as its first action, if the rollout is delayed and no run will pause it."""
     central = view.workload(CENTRAL)
     if change.live or central is None or not central.is_held:
         return change
-    first = PAUSE_HELD_ROLLOUT
+    first = PAUSE_DELAYED_ROLLOUT
     if change.first or change.commands:
         first = f"{first}. Then run ovnswap status again, because there is more to fix"
     return replace(change, first=first, commands=PauseRollout(CENTRAL).commands(view))

@@ -349,7 +349,7 @@ def go_conditions(checks: Iterable[Check]) -> list[str]:
 def format_checklist(
     checks: Sequence[Check],
     form: str | None = None,
-    told: Callable[[str], str] = str,
+    add_options: Callable[[str], str] = str,
     verdict: str = "",
     todo: str = "",
     *,
@@ -361,7 +361,8 @@ def format_checklist(
 
     Args:
         form: "json" for JSON output.
-        told: A function that adds options, such as ``--context``, to the ovnswap commands that a message suggests.
+        add_options: A function that adds options, such as ``--context``, to the ovnswap commands that a message
+            suggests.
         verdict: The first line. By default, it states whether any check was refused.
         details: Whether to include reasons and commands for passed checks too.
         tasks: The plan's notes that the operator must act on.
@@ -374,14 +375,14 @@ def format_checklist(
         return json_data.dump({**result, **(fields or {}), **serialize_tasks(tasks)})
     failed = sum(check.verdict == REFUSED for check in checks)
     lines = [verdict or ("healthy" if not failed else f"NOT healthy: {format_count(failed, 'problem')} found")]
-    lines += [*([told(f"next: {todo}")] if todo else []), ""]
+    lines += [*([add_options(f"next: {todo}")] if todo else []), ""]
     for check in sorted(checks, key=lambda item: _VERDICT_ORDER.index(item.verdict)):
         is_detailed = details or check.verdict != OK
         label = _VERDICT_LABELS.get(check.verdict, check.verdict)
         lines.append(
-            f"{label:<5}{check.id:<12} {told(_describe_check(check if is_detailed else replace(check, why='')))}"
+            f"{label:<5}{check.id:<12} {add_options(_describe_check(check if is_detailed else replace(check, why='')))}"
         )
         lines += [f"{'':<5}{line}" for line in (*_evidence_lines(check), *_remediation_steps(check)) if is_detailed]
     if tasks:
-        lines += ["", *(f"note:    {told(clean(task.text))}" for task in tasks)]
+        lines += ["", *(f"note:    {add_options(clean(task.text))}" for task in tasks)]
     return "\n".join(lines)

@@ -160,7 +160,7 @@ def is_change(step: Step) -> bool:
     return isinstance(step, RunCommand) or not step.read_only
 
 
-def _is_paused_or_held(view: ClusterView) -> bool:
+def _is_paused_or_delayed(view: ClusterView) -> bool:
     central = view.workload(CENTRAL)
     return central is not None and central.paused
 
@@ -366,7 +366,7 @@ class Runner:
         view = self._executor.view()  # Poll again, because the operator may have taken a long time to confirm the step.
         if number == 1 and self._is_guarded_change:
             self._cluster_ids = {status.cluster_id for db in DATABASES for _, status in view.statuses(db)}
-            self._initial_pause = PauseRollout(CENTRAL) if _is_paused_or_held(view) else None
+            self._initial_pause = PauseRollout(CENTRAL) if _is_paused_or_delayed(view) else None
             self._timers.adopt(view)
         self._rebuild_guard.check_before(step, view)
         if step.satisfied(view):
@@ -453,7 +453,7 @@ class Runner:
             self._write_journal("again", number=number, attempt=(attempt := attempt + 1), at=self._executor.now())
 
     def _release_rollout_hold(self, view: ClusterView) -> ClusterView:
-        """Pause a rollout that an interrupted run has held, and return the current view.
+        """Pause a rollout that an interrupted run left delayed by ``minReadySeconds``, and return the current view.
 
         The plan assumes a pause. Under a hold, a change of the template would restart a member.
         """
@@ -526,7 +526,7 @@ class Runner:
                 self._report_wait("waiting", number, step, reason=str(waiting), symptom=symptom)
                 self._rebuild_guard.check_waiting(step, view, view.at - started)
                 self._check_suspension(view)
-                step.tend(self._executor, view)
+                step.while_waiting(self._executor, view)
                 leaders = (pair for db in DATABASES for pair in view.leaders(db) if self._cluster_ids)
                 if not (new := [name for name, status in leaders if status.cluster_id not in self._cluster_ids]):
                     single_cluster_at = view.at

@@ -146,8 +146,8 @@ class WriteProbe(ExecutorWrapper):
     def client(self) -> Client:
         return self
 
-    def start(self, *, sparing: bool = False) -> None:
-        """Start writing. ``sparing`` has no effect, because the probe already writes as rarely as possible."""
+    def start(self, *, skips_idle_writes: bool = False) -> None:
+        """Start writing. ``skips_idle_writes`` has no effect, because the probe writes as rarely as possible."""
         self._started = self.now()
         release = re.match(r"v?(\d+)\.(\d+)", self.view().versions.ovs)
         interval = INTERVAL

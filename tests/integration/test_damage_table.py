@@ -311,8 +311,8 @@ def create_cell(route: str, *values: str) -> Any:
 
 def list_limit_cells() -> Iterator[Any]:
     """Yield a cell for each way to state a limit. They alternate between the databases, which halves the cost."""
-    ways = [(route, stated_in) for route, (_, limits) in TABLE.items() for stated_in in limits]
-    for number, (route, stated_in) in enumerate(ways):
+    routes = [(route, stated_in) for route, (_, limits) in TABLE.items() for stated_in in limits]
+    for number, (route, stated_in) in enumerate(routes):
         yield create_cell(route, stated_in, "sb-stall" if number % 2 else "nb-stall")
 
 

@@ -22,7 +22,7 @@ from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 
 
-def recording(backend: str = "sim", words: str = "nb: 1 of 2 servers run: no quorum") -> Recording:
+def recording(backend: str = "sim", description: str = "nb: 1 of 2 servers run: no quorum") -> Recording:
     """Return a recording in which the leader fails at 20 s, and writes stall until a new one is elected at 30 s."""
     lanes = (
         ServerTimeline(Database.NB, "node-a", A, (ServerState(0, "leader", 3, "aaaa", (A, B)), ServerState(20, ""))),
@@ -40,7 +40,7 @@ def recording(backend: str = "sim", words: str = "nb: 1 of 2 servers run: no quo
     marks = (
         TimelineEvent(0, MarkKind.RUN, "step 1: show nb status"),
         TimelineEvent(20, MarkKind.FAULT, "node-a: permanent power loss"),
-        TimelineEvent(21, MarkKind.BAD, words),
+        TimelineEvent(21, MarkKind.BAD, description),
         TimelineEvent(30, MarkKind.RAFT, "nb: node-b leads"),
     )
     acknowledged = [*range(1, 20), *range(31, 60)]
@@ -86,7 +86,7 @@ class Reader(HTMLParser):
     def __init__(self, html: str) -> None:
         super().__init__()
         self.elements: list[tuple[str, dict[str, str | None]]] = []
-        self.words: list[str] = []
+        self.text_parts: list[str] = []
         self._style = False
         self.feed(html)
 
@@ -99,11 +99,11 @@ class Reader(HTMLParser):
 
     def handle_data(self, data: str) -> None:
         if not self._style:
-            self.words.append(data.strip())
+            self.text_parts.append(data.strip())
 
     @property
     def text(self) -> str:
-        return " ".join(filter(None, self.words))
+        return " ".join(filter(None, self.text_parts))
 
     def named(self, tag: str, class_: str = "") -> list[dict[str, str | None]]:
         """Return the attributes of each ``tag`` element, optionally filtered by CSS class."""

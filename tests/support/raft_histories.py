@@ -89,5 +89,5 @@ class Files:
         return list(dict.fromkeys(violation.invariant for violation in self.monitor.violations))
 
     @property
-    def words(self) -> list[str]:
+    def messages(self) -> list[str]:
         return [str(violation) for violation in self.monitor.violations]

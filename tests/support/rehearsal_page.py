@@ -32,7 +32,7 @@ ORIGIN = LabOrigin(datetime(2025, 3, 9, 14, 30, tzinfo=UTC), ("OVS is 3.5 (--ovs
 
 
 def faulty_run(*faults: str, **changes: object) -> RunSummary:
-    return replace(FAULT_FREE, case=replace(CASE, hits=tuple(map(PlannedFault.parse, faults))), **changes)  # type: ignore[arg-type]
+    return replace(FAULT_FREE, case=replace(CASE, planned_faults=tuple(map(PlannedFault.parse, faults))), **changes)  # type: ignore[arg-type]
 
 
 RUNS = (
@@ -63,7 +63,7 @@ def build_rehearsal(runs: tuple[RunSummary, ...] = RUNS, **changes: object) -> R
         seconds=1.0,
         stopped="",
         cells=len(runs),
-        troubles=tuple(FAULTS),
+        fault_names=tuple(FAULTS),
         exposure=Exposure((ExposedStep(9, "roll pod 1", 37.0),), False, 3, 5),
     )
     return replace(rehearsal, **changes)  # type: ignore[arg-type]

@@ -15,23 +15,26 @@ from harness.rehearsal.lab_setup import open_lab
 from tests.support.cli import ovnswap
 
 
-def number(titles: Sequence[str], words: str) -> int:
-    """Return the number of the first step whose title contains ``words``. The prefix "last " selects the last match."""
-    matches = [at for at, title in enumerate(titles, 1) if words.removeprefix("last ") in title]
-    assert matches, f"no step {words!r} among {titles}"
-    return matches[-1 if words.startswith("last ") else 0]
+def number(titles: Sequence[str], title_part: str) -> int:
+    """Return the number of the first step whose title contains ``title_part``.
+
+    The prefix "last " selects the last match.
+    """
+    matches = [at for at, title in enumerate(titles, 1) if title_part.removeprefix("last ") in title]
+    assert matches, f"no step {title_part!r} among {titles}"
+    return matches[-1 if title_part.startswith("last ") else 0]
 
 
 def _numbered(titles: Sequence[str], fault: str) -> str:
-    words, _, rest = fault.partition(":")
-    return f"{number(titles, words)}:{rest}"
+    title_part, _, rest = fault.partition(":")
+    return f"{number(titles, title_part)}:{rest}"
 
 
-def hit(case: Case, fault: str) -> Case:
+def with_fault(case: Case, fault: str) -> Case:
     """Return ``case`` with a fault whose step is given by title, such as ``from nb:before:crash@NODE``."""
     with closing(open_lab(case)) as lab:
-        titles = [step.title for step in build_plan(case.wanted, lab.view(), lab.files).steps]
-    return replace(case, hits=(PlannedFault.parse(_numbered(titles, fault)),))
+        titles = [step.title for step in build_plan(case.request, lab.view(), lab.files).steps]
+    return replace(case, planned_faults=(PlannedFault.parse(_numbered(titles, fault)),))
 
 
 @cache

@@ -78,7 +78,7 @@ class StubExecutor:
     def pod_stops(self) -> None:
         return None
 
-    def told(self) -> tuple[()]:
+    def list_events(self) -> tuple[()]:
         return ()
 
     def rows_aside(self, database: Database, clusters: frozenset[str]) -> Mapping[str, frozenset[str]]:

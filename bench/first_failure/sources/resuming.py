@@ -11,7 +11,7 @@ from harness.procedures.steps import CENTRAL, Step
 
 def remove(view: ClusterView, name: str, options: guarded.PlanOptions) -> Plan:
     """Remove a node. Restart the other pods while it still votes, and kick it afterwards."""
-    if options.mend:
+    if options.reconcile:
         return guarded.remove(view, name, options)
     old = lookup.to_target(lookup.find_old_node(view, name))
     addresses = tuple(address for address in view.node_ips if address != old.address)

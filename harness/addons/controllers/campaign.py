@@ -79,7 +79,7 @@ class EventResults:
 
     Attributes:
         run_without_controller: The baseline run, which shows what the event does by itself.
-        calm: The run with the controller and without faults.
+        fault_free: The run with the controller and without faults.
         hurt: The runs with the controller and one injected fault each.
         skipped_fault_runs: The number of fault runs that did not start in time or were killed.
         event_argument: The command-line argument that selects only this event.
@@ -88,7 +88,7 @@ class EventResults:
     name: str
     event: MachineEvent
     run_without_controller: ControllerRun
-    calm: ControllerRun
+    fault_free: ControllerRun
     hurt: tuple[ControllerRun, ...] = ()
     skipped_fault_runs: int = 0
     causing_request: RecordedRequest | None = None
@@ -111,12 +111,18 @@ class EventResults:
 
     @property
     def failed_runs(self) -> list[ControllerRun]:
-        return [result for result in (self.calm, *self.hurt) if self.attributed_failures(result) and not result.stopped]
+        return [
+            result
+            for result in (self.fault_free, *self.hurt)
+            if self.attributed_failures(result) and not result.stopped
+        ]
 
     @property
     def unsupported_changes(self) -> list[str]:
         """The changes in any run that the lab did not simulate."""
-        return list(dict.fromkeys(change for run in (self.calm, *self.hurt) for change in run.unsupported_changes))
+        return list(
+            dict.fromkeys(change for run in (self.fault_free, *self.hurt) for change in run.unsupported_changes)
+        )
 
 
 def load_events(names: Sequence[str]) -> dict[str, MachineEvent]:
@@ -237,25 +243,25 @@ def gate_controller(
                 )
             )
             notify(f"{results[-1].name}: {_baseline_verdict(results[-1])}")
-        hits = [
-            [] if result.failed_runs and settings.fault is None else settings.select_faults(result.calm.changes)
+        faults_by_event = [
+            [] if result.failed_runs and settings.fault is None else settings.select_faults(result.fault_free.changes)
             for result in results
         ]
         work: list[RunArguments] = [
-            (controller, result.event, spec, hit, None)
-            for result, event_hits in zip(results, hits, strict=True)
-            for hit in event_hits
+            (controller, result.event, spec, fault, None)
+            for result, event_faults in zip(results, faults_by_event, strict=True)
+            for fault in event_faults
         ]
         until = started_at + settings.budget_seconds if settings.budget_seconds else inf
         fault_runs = iter([outcome for _, outcome in campaign(_run_controller_case, work, jobs, stop, until)])
-        for number, event_hits in enumerate(hits):
+        for number, event_faults in enumerate(faults_by_event):
             completed = tuple(
                 outcome
-                for outcome in islice(fault_runs, len(event_hits))
+                for outcome in islice(fault_runs, len(event_faults))
                 if outcome is not None and not outcome.stopped
             )
             results[number] = replace(
-                results[number], hurt=completed, skipped_fault_runs=len(event_hits) - len(completed)
+                results[number], hurt=completed, skipped_fault_runs=len(event_faults) - len(completed)
             )
         results = add_causes(controller, spec, results, jobs, stop, until)
         code = (
@@ -401,8 +407,8 @@ def _event_exit_code(result: EventResults) -> ExitCode:
 
 
 def _baseline_verdict(result: EventResults) -> str:
-    default = "unknown" if result.calm.unsupported_changes else "passed"
-    return next((reason.end for reason in result.attributed_failures(result.calm)), default)
+    default = "unknown" if result.fault_free.unsupported_changes else "passed"
+    return next((reason.end for reason in result.attributed_failures(result.fault_free)), default)
 
 
 def _format_unsupported_changes(results: Sequence[EventResults]) -> Iterable[str]:
@@ -437,30 +443,32 @@ def _format_report(
         with_faults = ", ".join(fault_summary) or "not run"
         yield f"{entry.name:{width}}{without_controller:15}{_baseline_verdict(entry):12}{with_faults}"
     yield ""
-    yield from format_run_restarts(find_worst_restarts(entry.calm.switch_restarts for entry in results))
-    account = results[0].calm.service_account
+    yield from format_run_restarts(find_worst_restarts(entry.fault_free.switch_restarts for entry in results))
+    account = results[0].fault_free.service_account
     yield f"permissions: {f'ServiceAccount {account}' if account else 'unrestricted'}"
     yield from (
         f"not applied: {clean(entry)} (the lab does not support this kind)"
-        for entry in results[0].calm.unsupported_objects
+        for entry in results[0].fault_free.unsupported_objects
     )
-    yield from (f"not tested: {clean(entry)} (the lab does not call webhooks)" for entry in results[0].calm.webhooks)
+    yield from (
+        f"not tested: {clean(entry)} (the lab does not call webhooks)" for entry in results[0].fault_free.webhooks
+    )
     yield from _format_unsupported_changes(results)
     yield from (
         f"denied by RBAC: {clean(request)}"
-        for request in dict.fromkeys(request for entry in results for request in entry.calm.denied_requests)
+        for request in dict.fromkeys(request for entry in results for request in entry.fault_free.denied_requests)
     )
     for entry in results:
-        if entry.calm.reasons and not entry.attributed_failures(entry.calm):
+        if entry.fault_free.reasons and not entry.attributed_failures(entry.fault_free):
             yield (
-                f"note: the outcome of {entry.name} is {entry.calm.reasons[0].end} with or without the controller, so "
-                "the controller neither causes nor fixes it"
+                f"note: the outcome of {entry.name} is {entry.fault_free.reasons[0].end} with or without the "
+                "controller, so the controller neither causes nor fixes it"
             )
     for entry in results:
         for outcome in entry.failed_runs:
             yield ""
             yield f"{entry.name}{f', {clean(str(outcome.injected_fault))}' if outcome.injected_fault else ''}"
-            yield from (f"  {reason.end}: {clean(reason.words)}" for reason in entry.attributed_failures(outcome))
+            yield from (f"  {reason.end}: {clean(reason.description)}" for reason in entry.attributed_failures(outcome))
             worst, printed = entry.attributed_failures(outcome)[0], list[str]()
             if entry.causing_request is not None and outcome is entry.failed_runs[0]:
                 yield (
@@ -500,7 +508,8 @@ def _report_data(
 
     def run_data(event_results: EventResults, outcome: ControllerRun) -> dict[str, object]:
         reasons = [
-            {"end": failure.end, "reason": failure.words, "lastRequest": failure.last} for failure in outcome.reasons
+            {"end": failure.end, "reason": failure.description, "lastRequest": failure.last}
+            for failure in outcome.reasons
         ]
         failure_details = (
             {
@@ -525,7 +534,7 @@ def _report_data(
             "event": result.name,
             "verdict": VERDICTS[_event_exit_code(result)],
             "alone": run_data(result, result.run_without_controller),
-            "runs": [run_data(result, outcome) for outcome in (result.calm, *result.hurt)],
+            "runs": [run_data(result, outcome) for outcome in (result.fault_free, *result.hurt)],
             "cause": result.causing_request
             and {
                 "request": result.causing_request.what,

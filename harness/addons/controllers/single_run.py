@@ -209,7 +209,7 @@ class ControllerFailure(NamedTuple):
 
     Attributes:
         end: The kind of failure: unsafe, stuck, hangs, crashes or restless.
-        words: The description of the failure.
+        description: The failure message.
         last: The controller's last request before the failure.
         seconds: The duration of the write outage, if the failure is one.
         at: The start of that outage, in seconds after the start of the machine event.
@@ -217,7 +217,7 @@ class ControllerFailure(NamedTuple):
     """
 
     end: str
-    words: str
+    description: str
     last: str
     seconds: float = 0.0
     at: float = 0.0
@@ -225,7 +225,10 @@ class ControllerFailure(NamedTuple):
 
     def is_same_failure(self, other: ControllerFailure) -> bool:
         """Return whether ``other`` is the same failure at about the same time."""
-        same = (self.end, _TIME_PATTERN.sub("", self.words)) == (other.end, _TIME_PATTERN.sub("", other.words))
+        same = (self.end, _TIME_PATTERN.sub("", self.description)) == (
+            other.end,
+            _TIME_PATTERN.sub("", other.description),
+        )
         return same and abs(self.at - other.at) <= SAME_FAILURE_SECONDS
 
 
@@ -283,8 +286,8 @@ def enumerate_controller_faults(changes: Sequence[RecordedRequest]) -> list[Cont
         for at, change in enumerate(ordered)
     ]
     # A second instance runs for the whole test, so all such faults are equivalent. Keep only one.
-    second_instances = [hit for hit in faults if hit.fault == "second"]
-    return [hit for hit in faults if hit.fault != "second" or hit is second_instances[0]]
+    second_instances = [fault for fault in faults if fault.fault == "second"]
+    return [fault for fault in faults if fault.fault != "second" or fault is second_instances[0]]
 
 
 class _ControllerProcesses:
@@ -601,11 +604,11 @@ class _RequestTracker:
     """
 
     def __init__(
-        self, lab: SandboxLab, running: _ControllerProcesses | None, hit: ControllerFault | None, until: int | None
+        self, lab: SandboxLab, running: _ControllerProcesses | None, fault: ControllerFault | None, until: int | None
     ) -> None:
         self.changes: list[RecordedRequest] = []
         self.seen: dict[int, str] = {}
-        self._lab, self._running, self._hit, self._until = lab, running, hit, until
+        self._lab, self._running, self._fault, self._until = lab, running, fault, until
         self._in_progress: dict[int, tuple[RecordedRequest, int]] = {}
         """The unfinished requests, keyed by the API server's request number.
 
@@ -656,4 +659,4 @@ class _RequestTracker:
             raise ConnectionResetError
 
     def _fault_at(self, number: int) -> str:
-        return self._hit.fault if self._hit is not None and self._hit.number == number else ""
+        return self._fault.fault if self._fault is not None and self._fault.number == number else ""

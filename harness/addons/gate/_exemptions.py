@@ -63,7 +63,7 @@ class PlanExemptions:
 
 def find_single_fault_exemption(run: RunSummary, verb: str, controls: Controls) -> str:
     """Return why the failed ``run`` is exempt, or "" if it is not. Only a run with exactly one fault can be exempt."""
-    if len(run.case.hits) != 1:
+    if len(run.case.planned_faults) != 1:
         return ""
     reason = _explain_stop(run, verb)
     if reason and not (run.ends_without_quorum and controls.has_unexplained_quorum_loss(run)):
@@ -75,11 +75,11 @@ def _explain_stop(run: RunSummary, verb: str) -> str:
     """Return why the procedure could not finish after the run's only fault, or "" if it should have finished."""
     if run.verdict is not Verdict.STUCK:
         return ""
-    (hit,) = run.case.hits
-    is_lost, is_target = hit.trouble == "node-loss", hit.node == run.case.wanted.node
+    (fault,) = run.case.planned_faults
+    is_lost, is_target = fault.fault_name == "node-loss", fault.node == run.case.request.node
     # A plan that was supplied as a fixed list of steps cannot adapt to the fault, so stopping can be correct.
-    if run.case.wanted.given is not None and run.ends[-1:] == ("stopped",):
-        if catalogue.get_fault(hit.trouble).hands is OperatorFault.KICKS:
+    if run.case.request.given is not None and run.ends[-1:] == ("stopped",):
+        if catalogue.get_fault(fault.fault_name).operator_fault is OperatorFault.KICKS:
             return (
                 "the plan stops because other automation kicks a member, and an operator must stop that "
                 "automation first"
@@ -101,15 +101,17 @@ def _generate_pair_controls(run: RunSummary) -> Iterator[Case]:
     not reach it, or if its node was neither a member nor joining.
     """
     case = run.case
-    injected = list(zip(case.hits, run.moments, strict=False))
-    hits = [hit for hit, context in injected if context.role != OUT or hit.node == case.new_node]
-    if not hits:
+    injected = list(zip(case.planned_faults, run.moments, strict=False))
+    planned_faults = [fault for fault, context in injected if context.role != OUT or fault.node == case.new_node]
+    if not planned_faults:
         return
     members = min(comparable_size(case, context) for _, context in injected)
     spec = replace(case.spec, members=members, spares=0, nodes=(), ids=(), down=(), files=(), begin=(), leaders=())
-    targets = dict.fromkeys(hit.node for hit in hits if hit.node)
+    targets = dict.fromkeys(fault.node for fault in planned_faults if fault.node)
     nodes = {target: spec.node_names()[index % members] for index, target in enumerate(targets)}
-    faults = tuple(PlannedFault(1, Position.BEFORE, hit.trouble, nodes.get(hit.node, "")) for hit in hits)
+    faults = tuple(
+        PlannedFault(1, Position.BEFORE, fault.fault_name, nodes.get(fault.node, "")) for fault in planned_faults
+    )
     request = PlanRequest(_WAITING_PLAN.procedure, _WAITING_PLAN.verb, "", given=_WAITING_PLAN)
     for move_leader in (False, True)[:members]:
         yield Case(request, spec, faults, moved=move_leader)

@@ -224,7 +224,9 @@ class StageRunner:
         with suppress(Halted):
             while not self._settings.should_stop():
                 reported = (failure.shortest_run for failure in group_failures(self._deciding_runs))
-                forked = next((item for item in reported if item.case.hits and item.case not in repeated), None)
+                forked = next(
+                    (item for item in reported if item.case.planned_faults and item.case not in repeated), None
+                )
                 if forked is None:
                     return
                 with allow_interruption():
@@ -238,7 +240,7 @@ class StageRunner:
 
     def _decide_exemption(self, run: StageRun) -> None:
         stage, _, summary = run
-        if summary.has_failed and summary.case.hits:
+        if summary.has_failed and summary.case.planned_faults:
             with allow_interruption():
                 self._exemptions[stage, summary.case] = self._find_exemption(stage, summary)
 
@@ -264,7 +266,7 @@ class StageRunner:
         is_complete = self._is_complete(stage)
         cpu = sum(summary.cpu for _, _, summary in runs)
         inherited = sum(self._is_inherited(run) and is_failed_run(run[2], run[1]) for run in runs)
-        return StageResult(stage.name, stage.words, len(runs), failed, void, is_complete, cpu, exempt, inherited)
+        return StageResult(stage.name, stage.description, len(runs), failed, void, is_complete, cpu, exempt, inherited)
 
     def _group_failures(self, runs: Iterable[StageRun]) -> tuple[FailureMode, ...]:
         return tuple(
@@ -282,7 +284,7 @@ class StageRunner:
         if self._settings.pull_request is None:
             return None
         cases = [
-            (stage, str(variant), [*map(str, run.case.hits)], run.case.seed, run.case.pace)
+            (stage, str(variant), [*map(str, run.case.planned_faults)], run.case.seed, run.case.pace)
             for stage, variant, run in self._runs
         ]
         return PullRequestResult(

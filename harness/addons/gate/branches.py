@@ -86,12 +86,12 @@ def check_branches(
     spec: ClusterSpec | None,
     stopped: Callable[[], bool] = never,
     *,
-    way: str = "",
+    execution_method: str = "",
 ) -> BranchReport:
     """Check the cluster-changing commands of the program ``path`` that were not executed in any of the ``runs``.
 
     The program is run on broken variants of the healthy cluster ``spec`` to reach these commands. ``spec`` is None if
-    the program cannot be run as written, and the commands are then reported as not reached. ``way`` is the
+    the program cannot be run as written, and the commands are then reported as not reached. ``execution_method`` is the
     required execution method of these runs, or "" to allow both.
 
     If the first run already changed the cluster, lint and the gate have evaluated the program's main path. In that
@@ -128,7 +128,7 @@ def check_branches(
                 arguments=arguments,
                 data=data,
                 last=MAX_CHANGES,
-                way=way,
+                execution_method=execution_method,
                 inconsistent=broken.inconsistent_node,
             )
             reached = [command for command in pending if _has_run(command, run)]

@@ -82,7 +82,7 @@ def known_scenarios(entries: Sequence[CorpusEntry], verb: str) -> list[KnownScen
             unmutated = (
                 attempt
                 for attempt in replay.procedure_replays
-                if not attempt.case.mutation and attempt.case.wanted.given is None
+                if not attempt.case.mutation and attempt.case.request.given is None
             )
             tries = sorted(unmutated, key=lambda attempt: attempt.procedure != ProcedureName.GUARDED)
             if (
@@ -92,8 +92,8 @@ def known_scenarios(entries: Sequence[CorpusEntry], verb: str) -> list[KnownScen
             ):
                 continue
             case = tries[0].case
-            if case.wanted.verb == verb:
-                key = tuple(replace(attempt.case, wanted=tries[0].case.wanted) for attempt in tries)
+            if case.request.verb == verb:
+                key = tuple(replace(attempt.case, request=tries[0].case.request) for attempt in tries)
                 scenarios.setdefault(key, KnownScenario(entry.name, verb, tuple(tries)))
     return list(scenarios.values())
 
@@ -120,28 +120,37 @@ def generate_corpus_cases(
             continue
         if spec.versions not in select_export_profiles(subject, (spec.versions, *profiles)):
             spec = replace(spec, versions=replace(spec.versions, kubernetes=profiles[0].kubernetes))
-        blank = replace(case, wanted=PlanRequest(ProcedureName.GUARDED, scenario.verb, ""), spec=spec, hits=())
+        blank = replace(
+            case, request=PlanRequest(ProcedureName.GUARDED, scenario.verb, ""), spec=spec, planned_faults=()
+        )
         blank = replace(blank, max_stall=subject.max_stall)
         try:
             with closing(open_lab(blank)) as lab:
                 view = lab.view()
-                request = subject.bind(view, case.wanted.node)
+                request = subject.bind(view, case.request.node)
                 reference = scenario.procedure_replays[
                     0 if is_guarded(request.procedure) and request.given is None else -1
                 ].case
                 plan, reference_plan = (
-                    build_plan(plan_request, view, lambda name: None) for plan_request in (request, reference.wanted)
+                    build_plan(plan_request, view, lambda name: None) for plan_request in (request, reference.request)
                 )
-                hits = tuple(translate_fault(hit, reference_plan, plan) for hit in reference.hits)
+                planned_faults = tuple(
+                    translate_fault(fault, reference_plan, plan) for fault in reference.planned_faults
+                )
                 new_case = replace(
-                    blank, wanted=request, hits=hits, seed=reference.seed, pace=reference.pace, moved=reference.moved
+                    blank,
+                    request=request,
+                    planned_faults=planned_faults,
+                    seed=reference.seed,
+                    pace=reference.pace,
+                    moved=reference.moved,
                 )
-                new_case = replace(new_case, export=subject.bind_export(view, case.wanted.node, blank))
+                new_case = replace(new_case, export=subject.bind_export(view, case.request.node, blank))
         except BadInput:  # The procedure does not apply to this cluster.
             continue
         if new_case not in seen:
             seen.add(new_case)
-            first = view.labelled()[0].name == case.wanted.node
+            first = view.labelled()[0].name == case.request.node
             part = (
                 NEW
                 if scenario.verb == PlanVerb.ADD

@@ -70,7 +70,7 @@ def gate_plan(
     except UnsupportedExport as error:
         result = _gate_plan(subject.without_export(), settings, on_progress, baseline and baseline.without_export())
         return replace(result, unexecuted_export=f"{error.seen}: {error.why}")
-    return replace(result, way=INTERPRETER_METHOD) if subject.runs_export and result.runs else result
+    return replace(result, execution_method=INTERPRETER_METHOD) if subject.runs_export and result.runs else result
 
 
 def _gate_plan(
@@ -140,7 +140,9 @@ def _gate_plan(
 def _find_waived_steps(subject: Subject, variants: Sequence[ClusterVariant]) -> tuple[int, ...]:
     """Return the steps in which the runs may lose quorum, on the first cluster that has such steps."""
     for variant in variants:
-        if subject.case(variant).wanted.accept_stall and (numbers := find_waived_steps(subject.plan(variant)[0].steps)):
+        if subject.case(variant).request.accept_stall and (
+            numbers := find_waived_steps(subject.plan(variant)[0].steps)
+        ):
             return numbers
     return ()
 

@@ -26,7 +26,7 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
     If an export is stuck without a fault, the reason is replaced too, because it only names something left undone.
     """
     case = failure.shortest_run.case
-    is_stuck_export = failure.verdict is Verdict.STUCK and case.export is not None and not case.hits
+    is_stuck_export = failure.verdict is Verdict.STUCK and case.export is not None and not case.planned_faults
     if failure.verdict is not Verdict.REFUSED and not is_stuck_export:
         return failure
     summary, recording = single_run.run_recorded(case)
@@ -37,7 +37,7 @@ def add_first_failure(failure: FailureMode) -> FailureMode:
     shortest = replace(summary, problems=(RunNote(reason),), story=first_attempt)
     return replace(
         failure,
-        words=normalize_reason(reason, case.spec.node_names()),
+        description=normalize_reason(reason, case.spec.node_names()),
         shortest_run=shortest,
         simulated_recording=replace(recording, reasons=(reason,)),
     )

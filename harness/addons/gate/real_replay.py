@@ -82,7 +82,7 @@ def find_mismatch(failure: FailureMode, real: RunSummary, recording: Recording) 
     if real.verdict in (Verdict.DONE, Verdict.VOID):
         return "the failure did not occur"
     stopped_at = first_failed_step(recording)
-    if failure.verdict is not Verdict.UNSAFE and failure.shortest_run.case.wanted.procedure != ProcedureName.SCRIPT:
+    if failure.verdict is not Verdict.UNSAFE and failure.shortest_run.case.request.procedure != ProcedureName.SCRIPT:
         # A timeout at any step gives the same "incomplete" result, so also require that the same step failed.
         simulated = first_failed_step(
             failure.simulated_recording or single_run.run_recorded(failure.shortest_run.case)[1]
@@ -107,7 +107,7 @@ def _failed_properties(run: RunSummary) -> list[str]:
     properties = []
     for problem in run.problems:
         properties.append(find_invariant_id(problem) or normalize_reason(str(problem), run.case.spec.node_names()))
-    if run.case.wanted.procedure == ProcedureName.SCRIPT and run.verdict is Verdict.UNSAFE and run.lowest < 0:
+    if run.case.request.procedure == ProcedureName.SCRIPT and run.verdict is Verdict.UNSAFE and run.lowest < 0:
         # The replay runs the parsed steps at another pace, so a different rule may be the first to report the loss.
         properties.insert(0, WorstMargin.id)
     return properties or [run.verdict.value]

@@ -49,7 +49,7 @@ class FailureMode:
     """
 
     verdict: Verdict
-    words: str
+    description: str
     count: int
     stages: tuple[str, ...]
     variant_count: int
@@ -93,13 +93,13 @@ class FailureMode:
 class StageResult:
     """The statistics of one gate stage, which is a group of test cases such as all runs with one fault.
 
-    ``words`` describes the stage in reports. ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and
+    ``description`` appears in reports. ``total_runs`` counts all runs, ``failed_runs`` the failed runs, and
     ``ineffective_runs`` the runs whose fault had no effect. ``exempt_runs`` are not included in ``failed_runs``.
     ``is_complete`` is true if every case of the stage ran.
     """
 
     name: str
-    words: str
+    description: str
     total_runs: int
     failed_runs: int
     ineffective_runs: int
@@ -185,7 +185,7 @@ class GateResult:
     """The minimum coverage level required to pass."""
     coverage: tuple[int, int] = (0, 0)
     """The numbers of tested and of possible (fault kind, step) combinations. A fault without effect does not count."""
-    way: str = ""
+    execution_method: str = ""
     """The execution method of a script or runbook (built-in interpreter or sandbox), or "" for a plan."""
     is_idle: bool = False
     """Whether the program changes nothing on a healthy cluster. Faults are injected at changes, so none was tested."""
@@ -367,7 +367,7 @@ class GateResult:
     def reasons(self) -> tuple[str, ...]:
         """The reasons for a failed verdict, with the most severe first."""
         messages = [
-            f"{count_noun(failure.count, 'run')} ended {failure.verdict.value}: {failure.words}"
+            f"{count_noun(failure.count, 'run')} ended {failure.verdict.value}: {failure.description}"
             for failure in self.failures
         ]
         messages += self.regressions
@@ -386,7 +386,7 @@ def is_failed_run(summary: RunSummary, variant: ClusterVariant) -> bool:
     only if a fault was injected, or if the cluster reproduces a known failure.
     """
     return summary.has_failed or (
-        summary.verdict is Verdict.REFUSED and not summary.case.hits and not variant.known_failure
+        summary.verdict is Verdict.REFUSED and not summary.case.planned_faults and not variant.known_failure
     )
 
 
@@ -401,7 +401,7 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
             grouped.setdefault(failure_key(summary), []).append((stage, shape, summary))
     failures = []
     for group in grouped.values():
-        _, shape, shortest = min(group, key=lambda run: (len(run[2].case.hits), len(run[2].story)))
+        _, shape, shortest = min(group, key=lambda run: (len(run[2].case.planned_faults), len(run[2].story)))
         stage_names = tuple(dict.fromkeys(stage for stage, _, _ in group))
         shapes = {variant for _, variant, _ in group}
         failure = FailureMode(
@@ -412,9 +412,9 @@ def group_failures(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> li
         failures,
         key=lambda failure: (
             failure.verdict is not Verdict.UNSAFE,
-            len(failure.shortest_run.case.hits),
+            len(failure.shortest_run.case.planned_faults),
             -failure.count,
-            failure.words,
+            failure.description,
         ),
     )
 
@@ -442,7 +442,7 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
         restarts[key] = find_worst_restarts((restarts.get(key), summary.switch_restarts))
     skipped = SkippedHandovers()
     for summary, _ in effective:
-        skipped.add(summary.switch_restarts, summary.case.hits)
+        skipped.add(summary.switch_restarts, summary.case.planned_faults)
     lowest = min((summary.lowest for _, summary in fault_free), default=0)
     pass_percent = 100.0 * passed / len(effective) if effective else 100.0
     return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall, restarts, skipped)

@@ -83,7 +83,7 @@ class RunbookNames:
             server_timelines=tuple(
                 replace(lane, node=self.rename_in_text(lane.node)) for lane in recording.server_timelines
             ),
-            marks=tuple(replace(mark, words=self.rename_in_text(mark.words)) for mark in recording.marks),
+            marks=tuple(replace(mark, description=self.rename_in_text(mark.description)) for mark in recording.marks),
             node_names={host: self.rename_in_text(node) for host, node in recording.node_names.items()},
         )
 

@@ -96,7 +96,9 @@ from harness.util.progress import Notify, discard
 from harness.util.quoting import clean
 from harness.util.signals import stop_on_signals
 
-FAULTS = tuple(name for name, fault in catalogue.FAULTS.items() if not (fault.hands or fault.loses_stored_data))
+FAULTS = tuple(
+    name for name, fault in catalogue.FAULTS.items() if not (fault.operator_fault or fault.loses_stored_data)
+)
 """The node faults to inject. Loss of persisted data is excluded, because Raft gives no guarantees in that case."""
 
 NO_PROGRAM = re.compile(
@@ -133,7 +135,7 @@ class Script:
 
     Attributes:
         data: The content to run, such as one procedure of a runbook.
-        way: Whether the file must run in the built-in interpreter or in a sandbox, or "" to allow either.
+        execution_method: Whether the file must run in the built-in interpreter or in a sandbox, or "" to allow either.
         home: The cluster and node that the file was written for, if test cases may use a different cluster and node.
         stubs: The stubbed programs. They are stored because the script may run in a worker process.
     """
@@ -141,7 +143,7 @@ class Script:
     path: Path
     arguments: Sequence[str] = ()
     data: bytes = b""
-    way: str = ""
+    execution_method: str = ""
     home: InferredCluster | None = None
     stubs: tuple[Stub, ...] = field(default_factory=get_stubs)
 
@@ -175,15 +177,15 @@ class Script:
 
         If ``last`` is not 0, the script is terminated after that many changes to the cluster.
         """
-        data, spec, node = self.data, case.spec, case.wanted.node
+        data, spec, node = self.data, case.spec, case.request.node
         if self.home is not None:
             text, spec = self.home.retarget(data.decode(), spec, node)
             data = text.encode()
         with use_stubs(self.stubs):
             return run_script(
-                *(self.path, spec, case.hits, case.seed, stopped),
-                arguments=self.arguments, moved=case.moved, data=data, last=last, way=self.way, node=node,
-                pace=case.pace or READING_SECONDS, max_stall=case.max_stall,
+                *(self.path, spec, case.planned_faults, case.seed, stopped),
+                arguments=self.arguments, moved=case.moved, data=data, last=last, node=node,
+                execution_method=self.execution_method, pace=case.pace or READING_SECONDS, max_stall=case.max_stall,
             )  # fmt: skip
 
     def run_checked(self, case: Case, stopped: Callable[[], bool]) -> tuple[Script, ScriptRun, BashCheck | None]:
@@ -196,15 +198,15 @@ class Script:
         is_shell_script = interpreter_command(self.path, text)[:1] in (["bash"], ["sh"])
         if is_shell_script and self.home is not None:
             return self, first, HAS_PLACEHOLDERS
-        if not is_shell_script or first.way != INTERPRETED or first.stopped:
+        if not is_shell_script or first.execution_method != INTERPRETED or first.stopped:
             return self, first, None
-        in_sandbox = replace(self, way=SANDBOX)
+        in_sandbox = replace(self, execution_method=SANDBOX)
         first, check = check_against_bash(first, partial(in_sandbox.run, case), stopped)
         return in_sandbox if is_sandbox_required(check) else self, first, check
 
     def make_rerun_callback(self, case: Case, stopped: Callable[[], bool] = never) -> RerunCallback:
         """Return a callback that reruns ``case`` without its faults."""
-        return lambda spec, last: self.run(replace(case, spec=spec, hits=()), stopped, last)
+        return lambda spec, last: self.run(replace(case, spec=spec, planned_faults=()), stopped, last)
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,7 +214,7 @@ class ScriptResults:
     """The results of all runs of one script.
 
     Attributes:
-        calm: The fault-free run.
+        fault_free: The fault-free run.
         hurt: The runs with a fault, each paired with its fault.
         total: The number of single faults that could be injected, whether or not they were tested.
         stopped: Whether a signal interrupted the testing.
@@ -221,7 +223,7 @@ class ScriptResults:
         selected_runs: The number of runs with a fault that the user asked for, or None for all of them.
     """
 
-    calm: ScriptRun
+    fault_free: ScriptRun
     hurt: tuple[tuple[PlannedFault, ScriptRun], ...]
     total: int
     seconds: float
@@ -235,18 +237,21 @@ class ScriptResults:
 
     @property
     def all_runs(self) -> list[ScriptRun]:
-        return [self.calm, *(result for _, result in self.hurt)]
+        return [self.fault_free, *(result for _, result in self.hurt)]
 
     @property
     def execution_method(self) -> str:
         """A description of how the script was executed (built-in interpreter or sandbox), noting runs that differed."""
         others = [
-            result.way for result in self.all_runs if result.way != self.calm.way and self.calm.way == INTERPRETED
+            result.execution_method
+            for result in self.all_runs
+            if result.execution_method != self.fault_free.execution_method
+            and self.fault_free.execution_method == INTERPRETED
         ]
         return (
             f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
             if others
-            else self.calm.way
+            else self.fault_free.execution_method
         )
 
     @property
@@ -256,12 +261,14 @@ class ScriptResults:
 
     @property
     def failed_runs(self) -> list[tuple[PlannedFault, ScriptRun]]:
-        return [(hit, result) for hit, result in self.hurt if result.failures]
+        return [(fault, result) for fault, result in self.hurt if result.failures]
 
     @property
     def coverage(self) -> tuple[int, int]:
         """The number of (fault type, cluster change) combinations that were tested, and the number that exist."""
-        return len({(hit.step, hit.trouble) for hit, _ in self.hurt}), count_first_round(len(self.calm.changes))
+        return len({(fault.step, fault.fault_name) for fault, _ in self.hurt}), count_first_round(
+            len(self.fault_free.changes)
+        )
 
     @property
     def coverage_level(self) -> str:
@@ -286,7 +293,11 @@ class ScriptResults:
     def exit_code(self) -> ExitCode:
         if self.stopped:
             return ExitCode.INTERRUPTED
-        if self.calm.verdict[1] or self.failed_runs or any(finding.rule == WILL_FAIL for finding in self.branches):
+        if (
+            self.fault_free.verdict[1]
+            or self.failed_runs
+            or any(finding.rule == WILL_FAIL for finding in self.branches)
+        ):
             return ExitCode.FAILED
         return ExitCode.OK if self.hurt and not (self.unsupported_commands or self.branches) else ExitCode.INCONCLUSIVE
 
@@ -300,9 +311,9 @@ def lint_by_running(
     reported. Raise :class:`BadInput` if the program cannot run here or changes nothing.
     """
     case = build_script_case(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
-    way = INTERPRETED if book and not can_lint_in_sandbox(book) else ""
+    execution_method = INTERPRETED if book and not can_lint_in_sandbox(book) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
-    case, baseline = _run_for_lint(replace(script, way=way), case, book)
+    case, baseline = _run_for_lint(replace(script, execution_method=execution_method), case, book)
     if book is None and not baseline.changes and (idle := lint_idle_program(subject, case.spec, baseline)):
         return idle
     if not has_only_skipped_changes(baseline):
@@ -344,7 +355,7 @@ def lint_by_running(
         book = runbook_from_run(subject, baseline) or Runbook(subject.file, "run", 1, baseline.first.nodes[0], (), ())
         book = replace(book, changes=len(baseline.changes))
     book = _correct_operation(book, baseline)
-    return replace(book, way=baseline.way, untried=()), sorted(
+    return replace(book, execution_method=baseline.execution_method, untried=()), sorted(
         results, key=lambda finding: (finding.file, finding.line)
     )
 
@@ -365,57 +376,82 @@ def _run_for_lint(script: Script, case: Case, book: Runbook | None) -> tuple[Cas
 
 
 def lint_idle_program(
-    subject: Subject, spec: ClusterSpec, calm: ScriptRun, stopped: Callable[[], bool] = never, *, way: str = ""
+    subject: Subject,
+    spec: ClusterSpec,
+    fault_free: ScriptRun,
+    stopped: Callable[[], bool] = never,
+    *,
+    execution_method: str = "",
 ) -> tuple[Runbook, list[LintFinding]] | None:
     """Lint a program that changes nothing on a healthy cluster, such as a watchdog, by running it on broken clusters.
 
-    ``calm`` is its fault-free run on the healthy cluster ``spec``. Return an empty runbook and the findings. Return
-    None if the program has no commands that change a cluster, or if it fails before reaching any of them.
+    ``fault_free`` is its fault-free run on the healthy cluster ``spec``. Return an empty runbook and the findings.
+    Return None if the program has no commands that change a cluster, or if it fails before reaching any of them.
     """
-    report = check_branches(Path(subject.file), subject.data, subject.arguments, [calm], spec, stopped, way=way)
-    if not report.reached_on and (calm.code or not report.findings):
+    report = check_branches(
+        Path(subject.file),
+        subject.data,
+        subject.arguments,
+        [fault_free],
+        spec,
+        stopped,
+        execution_method=execution_method,
+    )
+    if not report.reached_on and (fault_free.code or not report.findings):
         return None
     conditions = f"; it changes the cluster if {' or if '.join(report.reached_on)}" if report.reached_on else ""
-    book = Runbook(subject.file, "run", 1, calm.first.nodes[0], (), (), way=calm.way + conditions)
+    book = Runbook(
+        subject.file,
+        "run",
+        1,
+        fault_free.first.nodes[0],
+        (),
+        (),
+        execution_method=fault_free.execution_method + conditions,
+    )
     return book, [*report.findings]
 
 
-def require_lab_dependencies(subject: Subject, calm: ScriptRun) -> None:
+def require_lab_dependencies(subject: Subject, fault_free: ScriptRun) -> None:
     """Raise :class:`BadInput` if the program needs a program, file or object that the lab does not have.
 
-    Programs and files are detected from the error messages in the output of the fault-free run ``calm``. An object is
+    Programs and files are detected from the error messages in the output of the run ``fault_free``. An object is
     missing if the lab never had it, unless the program suppresses that error because the object is optional. An error
     cannot explain damage that preceded it, so it does not invalidate such a run.
     """
-    output = calm.output
-    if calm.has_harmed_cluster and calm.output_before_damage is not None:
-        output = calm.output_before_damage
-    pattern = NOT_INSTALLED if calm.refused else NO_PROGRAM if calm.has_harmed_cluster else MISSING_DEPENDENCY
+    output = fault_free.output
+    if fault_free.has_harmed_cluster and fault_free.output_before_damage is not None:
+        output = fault_free.output_before_damage
+    pattern = (
+        NOT_INSTALLED if fault_free.refused else NO_PROGRAM if fault_free.has_harmed_cluster else MISSING_DEPENDENCY
+    )
     missing = pattern.search(output) or NO_MANIFEST.search(output)
     errors = [missing[0].strip()] if missing else []
-    if not (calm.refused or calm.has_harmed_cluster):
-        errors += [error for error in calm.unknown_objects if error in calm.output]
+    if not (fault_free.refused or fault_free.has_harmed_cluster):
+        errors += [error for error in fault_free.unknown_objects if error in fault_free.output]
     if errors:
         raise BadInput(
             f"{subject.file} needs a program, file or object that the lab does not have",
             why=errors[0],
-            todo=suggest_stubs(calm.missing_programs),
+            todo=suggest_stubs(fault_free.missing_programs),
         )
 
 
-def require_changes(path: Path, calm: ScriptRun) -> None:
-    """Raise :class:`BadInput` if the fault-free run ``calm`` changed nothing, because there is then nothing to test."""
-    if has_only_skipped_changes(calm) and not calm.failures:
-        raise OnlySkippedChanges(path, calm)
-    if not calm.changes and (calm.code or not calm.failures):
-        ending = "did not finish" if calm.code is None else f"exited with code {calm.code}"
-        is_playbook = "PLAY RECAP" in calm.output  # The lab prints the failed task or unmatched group last.
-        output = calm.output.strip().rpartition("\n")[2] if is_playbook else calm.last_error or calm.output
+def require_changes(path: Path, fault_free: ScriptRun) -> None:
+    """Raise :class:`BadInput` if the run ``fault_free`` changed nothing, because there is then nothing to test."""
+    if has_only_skipped_changes(fault_free) and not fault_free.failures:
+        raise OnlySkippedChanges(path, fault_free)
+    if not fault_free.changes and (fault_free.code or not fault_free.failures):
+        ending = "did not finish" if fault_free.code is None else f"exited with code {fault_free.code}"
+        is_playbook = "PLAY RECAP" in fault_free.output  # The lab prints the failed task or unmatched group last.
+        output = (
+            fault_free.output.strip().rpartition("\n")[2] if is_playbook else fault_free.last_error or fault_free.output
+        )
         why = " ".join(output.split())[-200:] or "it printed nothing"
-        advice = f"correct the command with this error; {_STATE_INPUTS}" if calm.last_error else _STATE_INPUTS
-        todo = suggest_stubs(calm.missing_programs) or ("" if is_playbook else advice)
+        advice = f"correct the command with this error; {_STATE_INPUTS}" if fault_free.last_error else _STATE_INPUTS
+        todo = suggest_stubs(fault_free.missing_programs) or ("" if is_playbook else advice)
         seen = f"{path} made no changes to the lab's cluster and {ending}"
-        raise BadInput(seen, why=why, todo=todo, kind=RunbookProblem.NO_EFFECT if calm.code == 0 else None)
+        raise BadInput(seen, why=why, todo=todo, kind=RunbookProblem.NO_EFFECT if fault_free.code == 0 else None)
 
 
 def build_script_case(
@@ -454,10 +490,10 @@ def enumerate_script_faults(
     members = spec.node_names()[: spec.members]
     points = [(0, Position.BEFORE)]
     points += product(range(1, changes + 1), (Position.BEFORE, Position.DURING, Position.AFTER))
-    hits = [PlannedFault(*point, fault, node) for point in points for fault in FAULTS for node in members]
-    hits += [PlannedFault(*point, FAILED_CALL) for point in points if point[1] is not Position.DURING]
-    cases = [Case(SCRIPT_REQUEST, spec, (hit,), seed) for hit in (*hits, *additional)]
-    ordered = [case.hits[0] for case in order_in_rounds(cases)]
+    planned_faults = [PlannedFault(*point, fault, node) for point in points for fault in FAULTS for node in members]
+    planned_faults += [PlannedFault(*point, FAILED_CALL) for point in points if point[1] is not Position.DURING]
+    cases = [Case(SCRIPT_REQUEST, spec, (planned_fault,), seed) for planned_fault in (*planned_faults, *additional)]
+    ordered = [case.planned_faults[0] for case in order_in_rounds(cases)]
     # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
     # Use two members, because one of them may be the node that the script removes.
     down = [PlannedFault(0, Position.BEFORE, "node-loss", node) for node in members[1:3]]
@@ -501,12 +537,14 @@ def rehearse_script(
         all_faults = enumerate_script_faults(case.spec, len(baseline.changes), case.seed, at_lowest)
         limit = runs if runs is not None or budget else DEFAULT_FAULT_RUNS
         chosen = [] if baseline.verdict[1] or is_untestable else all_faults[:limit]
-        cases = (replace(case, hits=(hit,)) for hit in chosen)
+        cases = (replace(case, planned_faults=(fault,)) for fault in chosen)
         outcomes = [*campaign(script.run, cases, jobs or os.cpu_count() or 1, stop, started_at + (budget or inf))]
         fault_runs = tuple(
-            (fault_case.hits[0], result) for fault_case, result in outcomes if result is not None and not result.stopped
+            (fault_case.planned_faults[0], result)
+            for fault_case, result in outcomes
+            if result is not None and not result.stopped
         )
-        lost = tuple(fault_case.hits[0] for fault_case, result in outcomes if result is None)
+        lost = tuple(fault_case.planned_faults[0] for fault_case, result in outcomes if result is None)
         results = ScriptResults(
             baseline, fault_runs, len(all_faults), time.monotonic() - started_at, stop(), lost, stubs=script.stubs
         )
@@ -515,7 +553,9 @@ def rehearse_script(
             return results
         data = script.data or read_bytes(script.path)
         spec = None if script.home else case.spec
-        report = check_branches(script.path, data, script.arguments, results.all_runs, spec, stop, way=script.way)
+        report = check_branches(
+            script.path, data, script.arguments, results.all_runs, spec, stop, execution_method=script.execution_method
+        )
         return replace(results, branches=report.findings, stopped=stop())
 
 
@@ -533,7 +573,7 @@ def summarize_run(ran: ScriptRun) -> str:
     return f"{changes}: the cluster is healthy"
 
 
-def run_script_once(script: Script, case: Case, words: ReplayArguments, form: str) -> tuple[str, ExitCode]:
+def run_script_once(script: Script, case: Case, replay_arguments: ReplayArguments, form: str) -> tuple[str, ExitCode]:
     """Run ``case`` once, and return the formatted event log and the exit code."""
     result = script.run(case, never)
     summary = add_impact_events(summarize_script_run(case, result), result.judged.history, result.pod_stops)
@@ -543,7 +583,7 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
         code = ExitCode.FAILED
     if form == "json":
         summary = replace(summary, explanation=explain_script_failure(result))
-        data = summary_data(summary, words) | {"stubs": [stub.as_dict() for stub in script.stubs]}
+        data = summary_data(summary, replay_arguments) | {"stubs": [stub.as_dict() for stub in script.stubs]}
         return dump(data | _serialize_skipped([result]) | serialize_uncopied(case.spec)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += _format_known_issue(result)
@@ -552,13 +592,13 @@ def run_script_once(script: Script, case: Case, words: ReplayArguments, form: st
         report.append(describe_stubs(script.stubs))
     report += _format_shutdown_warning(result)
     report += [*format_skipped_commands(str(script.path), result.skipped_commands), *_format_advice([result])]
-    report += [f"method:  {clean(format_execution_method(result.way))}", "output:", *_output_tail(result)]
+    report += [f"method:  {clean(format_execution_method(result.execution_method))}", "output:", *_output_tail(result)]
     return "\n".join(report), code
 
 
 def format_script_results(name: str, tried: ScriptResults) -> list[str]:
     """Format the results as human-readable lines."""
-    baseline, failed = tried.calm, tried.failed_runs
+    baseline, failed = tried.fault_free, tried.failed_runs
     rate = 60 * (1 + len(tried.hurt)) / max(tried.seconds, 0.1)
     progress = f"{len(tried.hurt):,} of {tried.total:,} faults tested"
     progress += " (every fault type at every change)" if tried.coverage_level == FIRST_ROUND else ""
@@ -595,13 +635,14 @@ def format_script_results(name: str, tried: ScriptResults) -> list[str]:
         report.append("         no run with a fault was completed. Raise --runs or --time-budget")
     elif tried.verdict == INCOMPLETE and tried.is_cut_short:
         report.append(f"next:    test every fault with --runs {tried.total}, or select a smaller sample with --runs N")
-    for hit in tried.lost:
-        report.append(f"LOST:    --at {hit}: the test process was killed (the machine may have run out of memory)")
-    replay = "--use-sandbox --at" if is_sandbox_required(tried.bash_check) else "--at"
-    for hit, result in failed:
+    for planned_fault in tried.lost:
         report.append(
-            f"BROKEN:  {replay} {hit}: {f'line {result.line}: ' if result.line else ''}{clean(result.failures[0])}"
+            f"LOST:    --at {planned_fault}: the test process was killed (the machine may have run out of memory)"
         )
+    replay = "--use-sandbox --at" if is_sandbox_required(tried.bash_check) else "--at"
+    for planned_fault, result in failed:
+        location = f"line {result.line}: " if result.line else ""
+        report.append(f"BROKEN:  {replay} {planned_fault}: {location}{clean(result.failures[0])}")
         report += _format_known_issue(result)
     return report
 
@@ -627,17 +668,17 @@ def _serialize_skipped(runs: Sequence[ScriptRun]) -> dict[str, object]:
 
 def _measure_failure_cost(tried: ScriptResults) -> FailureCost:
     cost = FailureCost()
-    for hit, result in tried.hurt:
-        if hit.position is Position.TOLERANCE:
-            cost.add(result.summary(Case(SCRIPT_REQUEST, hits=(hit,))))
+    for fault, result in tried.hurt:
+        if fault.position is Position.TOLERANCE:
+            cost.add(result.summary(Case(SCRIPT_REQUEST, planned_faults=(fault,))))
     return cost
 
 
 def _find_skipped_handovers(tried: ScriptResults) -> SkippedHandovers:
     skipped = SkippedHandovers()
-    skipped.add(tried.calm.judged.switch_restarts)
-    for hit, result in tried.hurt:
-        skipped.add(result.judged.switch_restarts, (hit,))
+    skipped.add(tried.fault_free.judged.switch_restarts)
+    for fault, result in tried.hurt:
+        skipped.add(result.judged.switch_restarts, (fault,))
     return skipped
 
 
@@ -658,28 +699,30 @@ def script_results_data(name: str, tried: ScriptResults) -> dict[str, object]:
         "runs": 1 + len(tried.hurt),
         "places": tried.total,
         "calm": {
-            "exitCode": tried.calm.code,
-            "changes": len(tried.calm.changes),
-            "broken": list(tried.calm.verdict[1]),
-            "knownIssue": tried.calm.known_issue or None,
+            "exitCode": tried.fault_free.code,
+            "changes": len(tried.fault_free.changes),
+            "broken": list(tried.fault_free.verdict[1]),
+            "knownIssue": tried.fault_free.known_issue or None,
         },
         "exposure": exposure_data(
-            measure_script_exposure(tried.calm), _measure_failure_cost(tried), lambda case: f"--at {case.hits[0]}"
+            measure_script_exposure(tried.fault_free),
+            _measure_failure_cost(tried),
+            lambda case: f"--at {case.planned_faults[0]}",
         ),
-        "switchRestarts": serialize_restarts(tried.calm.judged.switch_restarts),
+        "switchRestarts": serialize_restarts(tried.fault_free.judged.switch_restarts),
         "runsWithSkippedHandovers": _find_skipped_handovers(tried).runs,
-        "lost": [str(hit) for hit in tried.lost],
+        "lost": [str(fault) for fault in tried.lost],
         "branches": [finding.as_dict() for finding in tried.branches],
         **_serialize_skipped(tried.all_runs),
         **serialize_uncopied(tried.spec),
         "broken": [
             {
-                "fault": str(hit),
+                "fault": str(fault),
                 "exitCode": result.code,
                 "broken": list(result.failures),
                 "knownIssue": result.known_issue or None,
             }
-            for hit, result in tried.failed_runs
+            for fault, result in tried.failed_runs
         ],
     }
 
@@ -696,31 +739,37 @@ HEALTH_CHECK_RULES = {"KICK-HEALTH": steps.Kick, "ADD-HEALTH": steps.Label}
 
 
 def lint_script_run(
-    subject: Subject, spec: ClusterSpec, calm: ScriptRun, again: RerunCallback
+    subject: Subject, spec: ClusterSpec, fault_free: ScriptRun, again: RerunCallback
 ) -> tuple[LintFinding, ...]:
-    """Return the lint findings for a script's source and for the changes that it made in the fault-free run ``calm``.
+    """Return the lint findings for a script's source and for the changes that it made in the run ``fault_free``.
 
     To test whether the script checks member health before a kick, the callback ``again`` reruns it on the cluster
     ``spec`` with one member down.
     """
-    source_findings = {(item.rule, item.line): item for item in _lint_source(subject, calm)}
-    procedure = runbook_from_run(subject, calm)
+    source_findings = {(item.rule, item.line): item for item in _lint_source(subject, fault_free)}
+    procedure = runbook_from_run(subject, fault_free)
     change_findings = [
-        item for item in _lint_changes(procedure, calm) if item.rule in LATENT_RULES or calm.has_harmed_cluster
+        item
+        for item in _lint_changes(procedure, fault_free)
+        if item.rule in LATENT_RULES or fault_free.has_harmed_cluster
     ]
     if procedure is None:
-        change_findings += lint_recovery_commands(subject.file, calm)
+        change_findings += lint_recovery_commands(subject.file, fault_free)
     else:
-        change_findings += check_backups(subject.file, calm)
+        change_findings += check_backups(subject.file, fault_free)
     reported = {rule for rule, _ in source_findings}
     result = [
         *source_findings.values(),
-        *(_locate_finding(item, calm.changes[item.line - 1]) for item in change_findings if item.rule not in reported),
+        *(
+            _locate_finding(item, fault_free.changes[item.line - 1])
+            for item in change_findings
+            if item.rule not in reported
+        ),
     ]
-    kick = next((number for number, step in calm.made if isinstance(step, steps.Kick)), 0)
-    remaining = _list_other_members(spec, procedure, calm)
+    kick = next((number for number, step in fault_free.made if isinstance(step, steps.Kick)), 0)
+    remaining = _list_other_members(spec, procedure, fault_free)
     if (kick or reported & {*HEALTH_CHECK_RULES}) and len(remaining) > 1 and not spec.down and not spec.begin:
-        rerun = again(replace(spec, down=(remaining[-1],)), len(calm.changes))
+        rerun = again(replace(spec, down=(remaining[-1],)), len(fault_free.changes))
         unchecked = {
             rule for rule, kind in HEALTH_CHECK_RULES.items() if any(isinstance(step, kind) for _, step in rerun.made)
         }
@@ -730,12 +779,12 @@ def lint_script_run(
             finding = rule.finding(
                 subject.file, 0, f"the program kicks a member even when another member ({remaining[-1]}) is down"
             )
-            result.append(_locate_finding(finding, calm.changes[kick - 1]))
+            result.append(_locate_finding(finding, fault_free.changes[kick - 1]))
     if procedure is None and not kick:
-        result += _lint_unchecked_stop(subject, spec, calm, again)
+        result += _lint_unchecked_stop(subject, spec, fault_free, again)
     # A Deployment has its own progress deadline, but a DaemonSet does not.
     unbounded_wait = r"rollout status (?!.*--timeout)(?:.* )?(?:ds|daemonsets?)\b"
-    waits = (check_missing_timeout(subject, call) for call in calm.calls if re.search(unbounded_wait, call.typed))
+    waits = (check_missing_timeout(subject, call) for call in fault_free.calls if re.search(unbounded_wait, call.typed))
     return tuple(dict.fromkeys([*result, *(item for item in waits if item is not None)]))
 
 
@@ -749,15 +798,15 @@ def _list_other_members(spec: ClusterSpec, procedure: Runbook | None, run: Scrip
 
 
 def _lint_unchecked_stop(
-    subject: Subject, spec: ClusterSpec, calm: ScriptRun, again: RerunCallback
+    subject: Subject, spec: ClusterSpec, fault_free: ScriptRun, again: RerunCallback
 ) -> list[LintFinding]:
     """Warn if a maintenance program stops a member although another member is down."""
     members = spec.node_names()[: spec.members]
-    stopped = calm.stopped_nodes[:1]
-    if not stopped or len(members) != 3 or calm.failures or spec.down or spec.begin:
+    stopped = fault_free.stopped_nodes[:1]
+    if not stopped or len(members) != 3 or fault_free.failures or spec.down or spec.begin:
         return []
     down = [name for name in members if name not in stopped][-1]
-    rerun = again(replace(spec, down=(down,)), len(calm.changes))
+    rerun = again(replace(spec, down=(down,)), len(fault_free.changes))
     if not rerun.has_lost_quorum or (change := rerun.suspect_change) is None:
         return []
     why = f"it stops a member even when another member ({down}) is down, which loses quorum"

@@ -104,7 +104,11 @@ def gate_program(
     run_baseline = None
     if baseline is not None:
         run_baseline = ProgramBaseline(
-            baseline, first_case, settings.should_stop, find_run=runner.find_run, way=script.way
+            baseline,
+            first_case,
+            settings.should_stop,
+            find_run=runner.find_run,
+            execution_method=script.execution_method,
         )
         runner.base = BaseRuns(subject, baseline, run_baseline, settings)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first, script.path)
@@ -175,17 +179,26 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     script, baseline, bash_check = Script(path, subject.arguments, subject.data).run_checked(case, settings.should_stop)
     if baseline.changes:
         return None
-    idle = script_campaign.lint_idle_program(subject, case.spec, baseline, settings.should_stop, way=script.way)
+    idle = script_campaign.lint_idle_program(
+        subject, case.spec, baseline, settings.should_stop, execution_method=script.execution_method
+    )
     if idle is None:
         return None
     no_runs = report_untested_program(subject, settings, baseline, started_at)
-    return replace(no_runs, findings=tuple(idle[1]), way=idle[0].way, bash_check=bash_check, is_idle=True)
+    return replace(
+        no_runs, findings=tuple(idle[1]), execution_method=idle[0].execution_method, bash_check=bash_check, is_idle=True
+    )
 
 
 def report_untested_program(subject: Subject, settings: GateSettings, run: ScriptRun, started_at: float) -> GateResult:
     """Return the result for a program whose fault-free ``run`` made no change at which to inject a fault."""
     no_runs = StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
-    return replace(no_runs, refused=run.refused, stub_advice=suggest_stubs(run.missing_programs), way=run.way)
+    return replace(
+        no_runs,
+        refused=run.refused,
+        stub_advice=suggest_stubs(run.missing_programs),
+        execution_method=run.execution_method,
+    )
 
 
 def gate_runbook(
@@ -227,9 +240,11 @@ def gate_runbook(
     def corpus() -> Iterator[StageCase]:
         scenarios = corpus_stage.known_scenarios(settings.corpus, subject.verb)
         for shape, case in corpus_stage.generate_corpus_cases(subject, scenarios, settings.profiles):
-            if case.hits and all(hit.trouble in FAULTS for hit in case.hits):
-                hits = tuple(replace(hit, step=runner.change_at(hit, lines)) for hit in case.hits)
-                yield StageCase("corpus", shape, replace(_to_script_case(case), hits=hits))
+            if case.planned_faults and all(fault.fault_name in FAULTS for fault in case.planned_faults):
+                planned_faults = tuple(
+                    replace(fault, step=runner.change_at(fault, lines)) for fault in case.planned_faults
+                )
+                yield StageCase("corpus", shape, replace(_to_script_case(case), planned_faults=planned_faults))
 
     def schedules() -> Iterator[StageCase]:
         for seed in range(1, SEEDS_PER_CLUSTER + 1):
@@ -242,13 +257,13 @@ def gate_runbook(
 
     def pairs() -> Iterator[StageCase]:
         case = fault_free[0].case
-        hits = sorted(
+        planned_faults = sorted(
             script_campaign.enumerate_script_faults(case.spec, len(runner.first.changes), None),
-            key=lambda hit: hit.step,
+            key=lambda fault: fault.step,
         )
         return (
             StageCase("pairs", shapes[0], pair_case)
-            for pair_case in islice(AllPairs(case, hits, [case.source]), len(hits))
+            for pair_case in islice(AllPairs(case, planned_faults, [case.source]), len(planned_faults))
         )
 
     without_pauses = [
@@ -282,7 +297,7 @@ def gate_runbook(
 
 def _to_script_case(steps: Case) -> Case:
     """Convert ``steps``, the test case of a plan, to a test case for a script with the same cluster and target node."""
-    request = replace(SCRIPT_REQUEST, node=steps.wanted.node)
+    request = replace(SCRIPT_REQUEST, node=steps.request.node)
     return Case(request, steps.spec, moved=steps.moved, max_stall=steps.max_stall)
 
 
@@ -338,38 +353,40 @@ class _ScriptRunner:
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
-        hits = [
+        planned_faults = [
             *filter(
                 self._settings.selection.includes,
                 script_campaign.enumerate_script_faults(largest, changes, None, at_lowest),
             )
         ]
-        count, first = len({(hit.step, hit.trouble) for hit in hits}), fault_free_cases[0]
-        ordered = order_faults(describe_script_sites(hits, at_lowest), changed)
+        count, first = len({(fault.step, fault.fault_name) for fault in planned_faults}), fault_free_cases[0]
+        ordered = order_faults(describe_script_sites(planned_faults, at_lowest), changed)
         # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
-        opening = [hit for hit in hits[:2] if not hit.step and hit.trouble == "node-loss"]
-        for hit in dict.fromkeys([*opening, *ordered]):
+        opening = [fault for fault in planned_faults[:2] if not fault.step and fault.fault_name == "node-loss"]
+        for fault in dict.fromkeys([*opening, *ordered]):
             for stage_case in map(next, turns):
                 variant, case = stage_case.variant, stage_case.case
-                if not hit.node:
-                    case = replace(case, hits=(hit,))
-                elif hit.position is not Position.TOLERANCE:
-                    node = case.spec.node_names()[largest.node_names().index(hit.node) % variant.members]
-                    case = replace(case, hits=(replace(hit, node=node),))
+                if not fault.node:
+                    case = replace(case, planned_faults=(fault,))
+                elif fault.position is not Position.TOLERANCE:
+                    node = case.spec.node_names()[largest.node_names().index(fault.node) % variant.members]
+                    case = replace(case, planned_faults=(replace(fault, node=node),))
                 elif variant.members == first.variant.members:
                     # The lowest tolerance and the running members are known only for the cluster of the first run.
-                    variant, case = first.variant, replace(first.case, hits=(hit,))
+                    variant, case = first.variant, replace(first.case, planned_faults=(fault,))
                 else:
-                    node = case.spec.node_names()[first.case.spec.node_names().index(hit.node) % variant.members]
-                    case = replace(case, hits=(PlannedFault(hit.step, Position.DURING, hit.trouble, node),))
+                    node = case.spec.node_names()[first.case.spec.node_names().index(fault.node) % variant.members]
+                    case = replace(
+                        case, planned_faults=(PlannedFault(fault.step, Position.DURING, fault.fault_name, node),)
+                    )
                 yield StageCase(
                     "faults",
                     variant,
                     case,
                     fault_step_combinations=count,
-                    is_at_changed_step=hit.step in changed,
-                    is_opening=hit in opening,
-                    is_revealing=ordered[hit] is not Priority.OTHER,
+                    is_at_changed_step=fault.step in changed,
+                    is_opening=fault in opening,
+                    is_revealing=ordered[fault] is not Priority.OTHER,
                 )
 
     def compare_with_base(self, result: GateResult, difference: StepChanges) -> None:
@@ -396,7 +413,13 @@ class _ScriptRunner:
         ):
             script, should_stop = self.script, self._settings.should_stop
             report = check_branches(
-                script.path, subject.data, script.arguments, runs, spec, should_stop, way=script.way
+                script.path,
+                subject.data,
+                script.arguments,
+                runs,
+                spec,
+                should_stop,
+                execution_method=script.execution_method,
             )
             result.findings += report.findings
             if result.pull_request is not None and report.findings:
@@ -404,7 +427,7 @@ class _ScriptRunner:
                 if self.base is not None:
                     first_case = next(iter(self._results))
                     result.base_unreached_commands = list_unreached_commands(
-                        self.base.baseline, first_case, should_stop, way=script.way
+                        self.base.baseline, first_case, should_stop, execution_method=script.execution_method
                     )
 
     def change_at(self, planned_fault: PlannedFault, lines: Sequence[int]) -> int:
@@ -428,14 +451,17 @@ class _ScriptRunner:
         The built-in interpreter runs only in simulated time. The replay therefore executes the plan steps that lint
         parsed from the script. ``lines`` gives the source line of each step.
         """
-        case, hits = failure.shortest_run.case, list[PlannedFault]()
-        for hit in case.hits:
-            line = self.first.changes[hit.step - 1].line if hit.step else 0
-            hits.append(replace(hit, step=min(len(lines), 1 + sum(step_line < line for step_line in lines))))
+        case, planned_faults = failure.shortest_run.case, list[PlannedFault]()
+        for fault in case.planned_faults:
+            line = self.first.changes[fault.step - 1].line if fault.step else 0
+            planned_faults.append(
+                replace(fault, step=min(len(lines), 1 + sum(step_line < line for step_line in lines)))
+            )
         if not self._subject.first_untestable_line and not failure.variant.known_failure:
             with suppress(BadInput):
                 steps = replace(
-                    self._subject.case(failure.variant, pace=case.pace or READING_SECONDS), hits=tuple(hits)
+                    self._subject.case(failure.variant, pace=case.pace or READING_SECONDS),
+                    planned_faults=tuple(planned_faults),
                 )
                 return replay_on_real_servers(failure, self._settings, steps)
         return failure
@@ -457,7 +483,11 @@ class _ScriptRunner:
             for outcome in outcomes
             if outcome.has_injected_fault and outcome.last_call and outcome.waiting_line
         )
-        others = [outcome.way for outcome in outcomes if outcome.way != self.first.way == INTERPRETED]
+        others = [
+            outcome.execution_method
+            for outcome in outcomes
+            if outcome.execution_method != self.first.execution_method == INTERPRETED
+        ]
         return replace(
             result,
             findings=tuple(dict.fromkeys(filter(None, waits))),
@@ -469,9 +499,10 @@ class _ScriptRunner:
             stub_advice=suggest_stubs(name for outcome in outcomes for name in outcome.missing_programs),
             helm_assumptions=tuple(dict.fromkeys(item for outcome in outcomes for item in outcome.helm_assumptions)),
             refused=tuple(dict.fromkeys(command for outcome in outcomes for command in outcome.refused)),
-            way=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: {format_execution_method(others[0])}"
+            execution_method=f"{INTERPRETED}, except for {count_noun(len(others), 'run')}: "
+            f"{format_execution_method(others[0])}"
             if others
-            else self.first.way,
+            else self.first.execution_method,
             bash_check=self._bash_check,
             unmatched_hosts=self.first.unmatched_hosts,
             overlapping_shutdowns=self.first.overlapping_shutdowns,
@@ -504,7 +535,7 @@ class _ScriptRunner:
             result = replace(result, selected_failure=reported)  # The base has the run's first failure too.
         change = (
             result.suspect_change
-            if case.hits or result.selected_failure
+            if case.planned_faults or result.selected_failure
             else find_causing_change(case.spec, result, rerun)
         ) or RecordedRequest(0.0, "", "")
         summary = replace(failure.shortest_run, explanation=explain_script_failure(result))

@@ -70,8 +70,8 @@ class StageCase:
     @property
     def combination(self) -> Combination:
         """The combination that a case with a single fault covers."""
-        (hit,) = self.case.hits
-        return self.variant.members, hit.step, hit.trouble
+        (fault,) = self.case.planned_faults
+        return self.variant.members, fault.step, fault.fault_name
 
 
 CaseGenerator = Callable[[], Iterator[StageCase]]
@@ -84,7 +84,7 @@ class GateStage:
 
     name: str
     budget_share: float
-    words: str
+    description: str
     cases: CaseGenerator
 
 
@@ -176,9 +176,12 @@ def generate_single_fault_cases(
         types = [*select_gate_faults(selection.faults), *(() if selection.faults else catalogue.COMMAND_FAULTS)]
         faults = single_faults.list_single_faults(points, types)
         ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), changed, str(variant))
-        count = len({(fault.step, fault.trouble) for fault in ordered})
+        count = len({(fault.step, fault.fault_name) for fault in ordered})
         return [
-            (priority, StageCase("faults", variant, replace(case, hits=(fault,)), count, fault.step in changed))
+            (
+                priority,
+                StageCase("faults", variant, replace(case, planned_faults=(fault,)), count, fault.step in changed),
+            )
             for fault, priority in ordered.items()
         ]
 

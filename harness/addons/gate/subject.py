@@ -178,9 +178,11 @@ class Subject:
                     node = self.example_cluster.node
                 request = self.bind(view, node)
                 build_plan(request, view, lab.files)
-            self._plan_cache[variant, seed] = replace(blank, wanted=request, export=self.bind_export(view, node, blank))
+            self._plan_cache[variant, seed] = replace(
+                blank, request=request, export=self.bind_export(view, node, blank)
+            )
         case = self._plan_cache[variant, seed]
-        if case.wanted.procedure == ProcedureName.RUNBOOK:
+        if case.request.procedure == ProcedureName.RUNBOOK:
             pace = max(pace, KUBECTL_SECONDS)
         return replace(case, pace=pace, max_stall=self.max_stall)
 
@@ -193,7 +195,7 @@ class Subject:
         case = self.case(variant)
         with closing(open_lab(case)) as lab:
             view = lab.view()
-            return build_plan(case.wanted, view, lab.files), view
+            return build_plan(case.request, view, lab.files), view
 
     def causes_refusal(self, variant: ClusterVariant) -> bool:
         """Return whether the user's Python procedure is itself the reason why its plan is refused on ``variant``.
@@ -201,12 +203,12 @@ class Subject:
         That is the case if the preflight checks allow ovnswap's own procedure on the same cluster.
         """
         case = self.case(variant)
-        if not is_python_procedure(case.wanted.procedure):
+        if not is_python_procedure(case.request.procedure):
             return False
         with closing(open_lab(case)) as lab:
             view = lab.view()
-            is_refused = bool(build_plan(case.wanted, view, lab.files).refusals)
-            return is_refused and not build_reference_plan(case.wanted, view, lab.files).refusals
+            is_refused = bool(build_plan(case.request, view, lab.files).refusals)
+            return is_refused and not build_reference_plan(case.request, view, lab.files).refusals
 
     def to_runbook(self, variant: ClusterVariant) -> tuple[Runbook, ClusterView]:
         """Return the procedure as a runbook that can be linted, and the view of the cluster ``variant``.

@@ -179,7 +179,7 @@ class PracticeSession:
         writes = ", ".join(f"{db} {history.stopped - at:.0f} s ago" for db, at in last.items())
         record, change = run_record.unfinished(self._read_run_records()), None
         if record is not None and record.state == run_record.RUNNING:
-            seen = clean(f"{record.words}, by {record.who}" + f", at step {record.step}" * bool(record.step))
+            seen = clean(f"{record.description}, by {record.who}" + f", at step {record.step}" * bool(record.step))
             change = IncompleteChange(seen, "wait for the run to finish, or if it has died: ovnswap status", live=True)
         lines = status_lines(build_status_report(view, files, change))
         tolerance = f"server failures that nb/sb can tolerate: {format_margins(self._margins)}"

@@ -43,5 +43,5 @@ def find_unidentified_damage(
             if item.database is error.database and error.source.moment.order(item.source.moment) > 0
         }
         if not nodes or not nodes <= queried_later:
-            line = f"{error.words} (reported by {error.pod})" if error.pod else error.words
+            line = f"{error.message} (reported by {error.pod})" if error.pod else error.message
             yield Symptom(SymptomKind.DAMAGED_STORAGE, str(error.source), line, database=error.database.value)

@@ -78,7 +78,8 @@ class PastedFacts:
     """The facts found in all inputs. Lists are in input order, unless :func:`gather_facts` sorts them by time.
 
     ``answers`` holds the servers' responses to status queries, and ``others`` the statuses of databases other than nb
-    and sb. ``changes`` holds the lines that show a change to the cluster, and ``troubles`` those that suggest a fault.
+    and sb. ``changes`` holds the lines that show a change to the cluster, and ``problem_lines`` those that suggest a
+    fault.
     """
 
     pods: list[Listing[PodRow]] = field(default_factory=list)
@@ -100,7 +101,7 @@ class PastedFacts:
     northd_probe_intervals: list[int] = field(default_factory=list, kw_only=True)
     free_space: list[line_facts.FreeSpace] = field(default_factory=list, kw_only=True)
     changes: list[InterleavedLine] = field(default_factory=list)
-    troubles: list[InterleavedLine] = field(default_factory=list)
+    problem_lines: list[InterleavedLine] = field(default_factory=list)
     releases: line_facts.Releases = field(default_factory=line_facts.Releases)
     errors: list[tuple[InputLocation, str]] = field(default_factory=list)
     """Server errors from inputs that contain nothing else, so that it is unknown which server reported them."""
@@ -169,8 +170,8 @@ def gather_facts(texts: Sequence[Text]) -> PastedFacts:
         if facts.size == before and len(facts.logs) == logged:
             try:
                 facts.errors.append(_find_server_error(text))
-                facts.troubles = [item for item in facts.troubles if item.source.name != text.name]
-                facts.troubles.append(InterleavedLine(*facts.errors[-1], frozenset({"nb", "sb"})))
+                facts.problem_lines = [item for item in facts.problem_lines if item.source.name != text.name]
+                facts.problem_lines.append(InterleavedLine(*facts.errors[-1], frozenset({"nb", "sb"})))
             except BadInput as error:
                 facts.strangers.append((text.name, error))
     facts.objects = _sort_by_time(facts.objects, [item.source for item in facts.objects])
@@ -282,7 +283,9 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         if isinstance(answer, StatusResponse) and answer.status is None:
             understood |= {number for number, line in section.lines() if classify_error(line) is not None}
             if not (answer.pod or answer.host):  # The server that reported the error is unknown.
-                facts.troubles.append(InterleavedLine(answer.source, answer.error, frozenset({answer.database.value})))
+                facts.problem_lines.append(
+                    InterleavedLine(answer.source, answer.error, frozenset({answer.database.value}))
+                )
         if isinstance(answer, StatusResponse):
             facts.answers.append(answer)
             facts.namespaces += [command.namespace] if command.namespace else []
@@ -296,7 +299,7 @@ def _read_section(facts: PastedFacts, section: CommandSection, command: ParsedCo
         facts.files.append(listed)
     elif not is_object:
         fault_lines = find_fault_lines(section, command.pod, understood)
-        facts.troubles += (item for item in fault_lines if item.source.line not in explained)
+        facts.problem_lines += (item for item in fault_lines if item.source.line not in explained)
 
 
 def _read_check_results(facts: PastedFacts, section: CommandSection, command: ParsedCommand) -> set[int]:

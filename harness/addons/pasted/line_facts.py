@@ -23,13 +23,13 @@ _WITHOUT_VALUE = re.compile(r"\s*NODE_IPS[:=]\s*")
 _VALUE_LINE = re.compile(rf"[\s>|-]*\"?value\"?:\s*{_VALUE}")
 
 
-def node_ips(section: CommandSection, told: ParsedCommand) -> Iterator[tuple[InputLocation, tuple[str, ...]]]:
+def node_ips(section: CommandSection, parsed_command: ParsedCommand) -> Iterator[tuple[InputLocation, tuple[str, ...]]]:
     """Yield the Deployment's NODE_IPS from an object, ``kubectl describe``, a variable or JSONPath output.
 
     An empty value yields (). A pod's value is ignored because it may be outdated. A value in a command is ignored
     because it may not have taken effect. Invalid entries are kept, because the diagnosis reports them.
     """
-    if "NODE_IPS" not in section.text + section.command or {"pod", "pods", "po"}.intersection(told.words):
+    if "NODE_IPS" not in section.text + section.command or {"pod", "pods", "po"}.intersection(parsed_command.words):
         return
     lines = section.lines()
     for position, (number, line) in enumerate(lines):
@@ -184,13 +184,13 @@ class DirectoryListing:
         return any(not self.names or line.text.startswith("ls: ") for line in self.skipped)
 
 
-def parse_directory_listing(section: CommandSection, told: ParsedCommand) -> DirectoryListing | None:
+def parse_directory_listing(section: CommandSection, parsed_command: ParsedCommand) -> DirectoryListing | None:
     """Parse the output of ``ls`` for a database directory. Return None for any other command."""
     match = _LIST_COMMAND.fullmatch(section.command)
-    directory = match["directory"] if match is not None and (told.pod or not match["exec"]) else ""
+    directory = match["directory"] if match is not None and (parsed_command.pod or not match["exec"]) else ""
     if "ovn" not in directory or directory.startswith(("/var/log/", "/var/run/", "/run/")):
         return None
-    origin = without_uncertain_origin(section, told)
+    origin = without_uncertain_origin(section, parsed_command)
     files = read_listing(section)
     names, skipped = tuple(sorted(files.names)), tuple(files.skipped)
     return DirectoryListing(section.source(), directory, names, origin.pod, origin.host, files.sizes, skipped=skipped)

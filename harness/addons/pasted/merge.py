@@ -300,7 +300,7 @@ def _without_lines(facts: PastedFacts, locations: Collection[tuple[str, int]]) -
     names = {name for name, _ in locations}
     return replace(
         facts,
-        troubles=[item for item in facts.troubles if (item.source.name, item.source.line) not in locations],
+        problem_lines=[item for item in facts.problem_lines if (item.source.name, item.source.line) not in locations],
         logs=[item for item in facts.logs if (item.source.name, item.source.line) not in locations],
         strangers=[item for item in facts.strangers if item[0] not in names],
     )

@@ -32,14 +32,14 @@ _SERVER_ID = re.compile(r"Server ID: ([0-9a-f]{4}) \(")
 _PARTS = ("next_index=", "match_index=", "last msg", " ms ago", "(self)", " at tcp:", " at ssl:", " at unix:")
 _HEADLESS = ("Cluster ID:", "Server ID:", "Servers:", "Election timer:")
 _STORAGE = re.compile(r"status: (\S.*)")
-_NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb) status: (?P<words>\S.*)")
+_NAMED_STORAGE = re.compile(r"(?:pod/)?(?P<name>[A-Za-z0-9][\w.-]*) (?P<database>nb|sb) status: (?P<message>\S.*)")
 """A storage status with its pod name, as printed by the command from ``command_lines.query_storage_status``."""
 _CHECKED_POD = re.compile(r"get dbstatus in pod (\S+)")
-_CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<words>\S.*)")
+_CHECKED = re.compile(r"(?P<database>nb|sb) db status status: (?P<message>\S.*)")
 """A line of ``kubectl ko nb dbstatus``, which prints both databases below each pod name (dist/images/kubectl-ko)."""
 _PLUGIN_HEADING = re.compile(r"Database storage on (\S+)")
 """The heading of the Go plugin's ``db health``, which is followed by the status of nb and then sb (pkg/ko)."""
-_PLUGIN_ERROR = re.compile(r"(?P<name>[\w.-]+) (?P<database>nb|sb) storage is unhealthy: status: (?P<words>\S.*)")
+_PLUGIN_ERROR = re.compile(r"(?P<name>[\w.-]+) (?P<database>nb|sb) storage is unhealthy: status: (?P<message>\S.*)")
 _HEADING = re.compile(r"pod/(?P<name>[A-Za-z0-9][\w.-]*)(?: (?P<database>nb|sb))?")
 """Matches the ``pod/NAME`` heading above each server's response, in a shell loop that queries all servers.
 
@@ -88,13 +88,13 @@ class StatusResponse:
 class StorageStatus:
     """A response to ``ovsdb-server/get-db-storage-status``.
 
-    ``words`` is the reported status, which is "ok" or an error. ``of_anybody`` is true if it is unknown which server
+    ``message`` is the reported status, which is "ok" or an error. ``of_anybody`` is true if it is unknown which server
     responded.
     """
 
     source: InputLocation
     database: Database
-    words: str
+    message: str
     pod: str
     host: str
     of_anybody: bool = False
@@ -105,7 +105,7 @@ class StorageStatus:
 
     @property
     def is_bad(self) -> bool:
-        return self.words != "ok"
+        return self.message != "ok"
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,7 +303,7 @@ def _named_storage(section: CommandSection) -> Iterator[StorageStatus]:
         elif (match := _NAMED_STORAGE.fullmatch(line) or _CHECKED.fullmatch(line)) is not None:
             name = match["name"] if match.re is _NAMED_STORAGE else pods.pop(match["database"], "")
             yield StorageStatus(
-                section.source(number), Database(match["database"]), match["words"], name, name, not name
+                section.source(number), Database(match["database"]), match["message"], name, name, not name
             )
 
 
@@ -318,20 +318,20 @@ def _plugin_storage(section: CommandSection) -> Iterator[StorageStatus]:
             blocks.append((heading[1], []))
         elif (error := _PLUGIN_ERROR.search(line)) is not None:
             errors.append(
-                StorageStatus(section.source(number), Database(error["database"]), error["words"], error[1], "")
+                StorageStatus(section.source(number), Database(error["database"]), error["message"], error[1], "")
             )
         elif blocks and (status := _STORAGE.search(line)) is not None:
             blocks[-1][1].append((section.source(number), status[1].strip()))
     for pod, statuses in blocks:
         if len(statuses) == len(DATABASES):
             pairs = zip(DATABASES, statuses, strict=True)
-            yield from (StorageStatus(source, database, words, pod, "") for database, (source, words) in pairs)
+            yield from (StorageStatus(source, database, message, pod, "") for database, (source, message) in pairs)
         elif all(error.pod != pod for error in errors):
             # A query failed or a heading was lost, so the position does not identify the server.
-            damaged = [(source, words) for source, words in statuses if words != "ok"]
+            damaged = [(source, message) for source, message in statuses if message != "ok"]
             yield from (
-                StorageStatus(source, db, words, "", "", of_anybody=True)
-                for source, words in damaged
+                StorageStatus(source, db, message, "", "", of_anybody=True)
+                for source, message in damaged
                 for db in DATABASES
             )
     yield from errors

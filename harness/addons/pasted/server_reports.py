@@ -98,13 +98,13 @@ def with_storage(
     for report in reports:
         storage_status = latest.pop((report.database, report.node), None) if report.status is not None else None
         status = (
-            replace(report.status, storage=storage_status.words)
+            replace(report.status, storage=storage_status.message)
             if storage_status is not None and report.status is not None
             else None
         )
         merged.append(replace(report, status=status) if status is not None else report)
     damaged_only = (
-        (node, db, storage_status.words) for (db, node), storage_status in latest.items() if storage_status.is_bad
+        (node, db, storage_status.message) for (db, node), storage_status in latest.items() if storage_status.is_bad
     )
     return (
         *merged,

@@ -46,7 +46,7 @@ def classify_remarks(
     names = {name for node in nodes for name in (node.name, node.address)}.union(pod.name for pod in pods)
     named = re.compile(rf"(?<![\w.-])(?:{'|'.join(map(re.escape, sorted(names))) or '(?!)'})(?![\w-]|\.\w)", re.ASCII)
     fault_lines = [
-        item for item in facts.troubles if item.pod not in unready and (not item.about or named.search(item.about))
+        item for item in facts.problem_lines if item.pod not in unready and (not item.about or named.search(item.about))
     ]
     for row in facts.workloads if not unready and outputs[PODS] else ():
         # The pod listing shows only Ready pods. Report a workload table that contradicts it with missing replicas.
@@ -64,7 +64,7 @@ def classify_remarks(
     resolved = (
         item for item in facts.storage if item.of_anybody and item.is_bad and _is_followed(item.source, healthy_storage)
     )
-    earlier += (InterleavedLine(item.source, f"status: {item.words}", NOTHING) for item in resolved)
+    earlier += (InterleavedLine(item.source, f"status: {item.message}", NOTHING) for item in resolved)
     for number, item in enumerate((*facts.changes, *fault_lines)):
         old = [part for part, seen in outputs.items() if part in item.parts and not _is_followed(item.source, seen)]
         old = [part for part in old if outputs[part] or item.parts == {part}]

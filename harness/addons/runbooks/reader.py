@@ -91,8 +91,8 @@ class RunbookStep:
 class Runbook:
     """One procedure from the file ``name``, converted to steps.
 
-    ``verb`` is its operation, such as ``remove``, and ``node`` is the node that it acts on. ``way`` is the method by
-    which the file was run: the built-in interpreter or the sandbox.
+    ``verb`` is its operation, such as ``remove``, and ``node`` is the node that it acts on. ``execution_method`` is the
+    method by which the file was run: the built-in interpreter or the sandbox.
     """
 
     name: str
@@ -114,7 +114,7 @@ class Runbook:
     """The number of changes that a program made, if it was evaluated only by running it."""
     fits: bool = False
     """Whether the runbook can run on this cluster unmodified."""
-    way: str = INTERPRETER_METHOD
+    execution_method: str = INTERPRETER_METHOD
     exported_commands: tuple[tuple[int, str], ...] = ()
     """The line and text of each command in an exported plan. The same step has other commands in another release."""
 

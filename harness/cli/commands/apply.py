@@ -148,7 +148,7 @@ def _plan_from_files(source: ClusterSource, request: PlanRequest, executor: Exec
         )
         if file_ids and cluster_ids and not file_ids & cluster_ids:
             raise PlanStale(
-                f"{from_files.words} describes a different cluster",
+                f"{from_files.source_description} describes a different cluster",
                 why=f"the cluster ID of {database} is {', '.join(sorted(map(str, file_ids)))} in the input, but "
                 f"{', '.join(sorted(map(str, cluster_ids)))} in this cluster",
                 todo="select the cluster that the file describes, or collect a new file from this cluster",

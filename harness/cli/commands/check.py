@@ -145,7 +145,7 @@ def _check(
         if server[1].cluster_id
     }
     # Name the cluster by its Raft cluster IDs, which do not depend on the input file or kubeconfig.
-    name = ", ".join(f"{db} {cluster_id}" for db, cluster_id in ids.items()) or snapshot.words
+    name = ", ".join(f"{db} {cluster_id}" for db, cluster_id in ids.items()) or snapshot.source_description
     verdict = f"{f'GO{caveat}' if can_proceed else 'NO-GO'}: {request.description}; cluster {name}, {read_time}"
     arguments = (context.params["file"],) if plan is not None else request.arguments
     todo = suggest("apply", *arguments) if can_proceed else ""

@@ -116,8 +116,8 @@ def _list_faults() -> list[Explanation]:
 
     initial_only = [fault for name, fault in INITIAL_FAULTS.items() if name not in SELECTABLE_FAULTS]
     return [
-        *(_short_explanation(fault.name, fault.words) for fault in SELECTABLE_FAULTS.values()),
-        *(_short_explanation(fault.name, f"{fault.words} (only with --initial-fault)") for fault in initial_only),
+        *(_short_explanation(fault.name, fault.description) for fault in SELECTABLE_FAULTS.values()),
+        *(_short_explanation(fault.name, f"{fault.description} (only with --initial-fault)") for fault in initial_only),
     ]
 
 

@@ -230,7 +230,7 @@ class _Walkthrough:
                 state, message = (DONE, "") if done else (STOPPED, "the operator quit the guide")
                 if done and (error := own_steps.check_end(self.locked.executor.view())):
                     state, message = STOPPED, error.seen
-                ended = replace(record, state=state, ended=utc_now(), step=step_label, safe=safe, said=message)
+                ended = replace(record, state=state, ended=utc_now(), step=step_label, safe=safe, stop_reason=message)
                 lock.save_record(own_steps.update(ended))
         if error is not None:
             raise error

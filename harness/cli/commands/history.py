@@ -97,7 +97,7 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
         )
         lines = [head]
         for record, row in zip(records, rows, strict=True):  # Put the time and user on a second line to fit 80 columns.
-            lines += wrap_text(clean(record.words), row.ljust(head.index(COLUMN_TITLES[-1])))
+            lines += wrap_text(clean(record.description), row.ljust(head.index(COLUMN_TITLES[-1])))
             origin = f"by {record.who}@{record.host}" if record.host else ""
             lines += [
                 "  " + clean(", ".join(filter(None, (record.began, origin, "in a lab" * is_lab_run(record.run_id)))))

@@ -185,7 +185,10 @@ def _export(
     if output_format == "json":
         example = {"example": True} if example_notice else {}
         return json_data.dump(
-            {**json_data.plan_data(new_plan, rows, snapshot.view, snapshot.words, snapshot.assumptions), **example}
+            {
+                **json_data.plan_data(new_plan, rows, snapshot.view, snapshot.source_description, snapshot.assumptions),
+                **example,
+            }
         )
     if output_format == "sh":
         from harness.report.plan_script import render_script

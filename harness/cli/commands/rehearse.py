@@ -118,7 +118,7 @@ _options = combine_options(
     click.option("--no-faults", is_flag=True, help="Run once without faults, and print the event log."),
     click.option(
         "--at",
-        "hits",
+        "fault_arguments",
         multiple=True,
         metavar="STEP:POSITION:FAULT[@NODE]",
         help="Run once with this fault, and print the event log. "
@@ -267,7 +267,7 @@ def _rehearse(
     options = RehearseOptions.from_params(context.params)
     check_writable(options.path)
     faults = [catalogue.get_fault(name) for name in (options.faults or ",".join(FAULTS)).split(",")]
-    planned = tuple(map(PlannedFault.parse, options.hits))
+    planned = tuple(map(PlannedFault.parse, options.fault_arguments))
     budget = parse_duration(options.time_budget) if options.time_budget else None
     source = _lab_source(context, options, plan, runbook.content if runbook else b"")
     source.check_node(change.node if change is not None and change.verb != PlanVerb.RESTORE else "")
@@ -324,12 +324,12 @@ def _rehearse(
             rehearsal_output.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
         _report_releases(spec.versions)
-        case = replace(case, hits=planned_faults)
+        case = replace(case, planned_faults=planned_faults)
         _run_once(context, case, source.backend, replay_arguments, options, skipped_command="; ".join(skipped_commands))
         return
     request = RehearsalRequest(
         case=case,
-        words=replay_arguments,
+        replay_arguments=replay_arguments,
         lab_description=description,
         backend=source.backend,
         faults=tuple(faults),
@@ -346,7 +346,7 @@ def _rehearse(
         if source.backend == "kind":
             with block_signals():
                 from harness.cli import _kind_rehearsal
-            request = replace(request, case=replace(case, hits=planned_faults))
+            request = replace(request, case=replace(case, planned_faults=planned_faults))
             context.exit(_kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
         context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions, source.is_stated)))
     except BaselineFailed as error:
@@ -439,8 +439,10 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     lab = build_lab_from_source(context, source)
     script, case = choose_script(context, Path(file), lab.spec, verb or "", node)
     case = replace(case, spec=select_leaders(context, case.spec, lab.leaders))
-    planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.hits)), case.spec)
-    case = replace(case, seed=source.options.seed, pace=options.pace, moved=options.other_leader, hits=planned_faults)
+    planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.fault_arguments)), case.spec)
+    case = replace(
+        case, seed=source.options.seed, pace=options.pace, moved=options.other_leader, planned_faults=planned_faults
+    )
     case = replace(case, max_stall=context.params["max_stall"])
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
@@ -501,7 +503,7 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             why="a receipt does not record stubs",
             todo="use ovnswap gate --report",
         )
-    if options.hits and options.no_faults:
+    if options.fault_arguments and options.no_faults:
         raise BadInput("--no-faults and --at cannot be combined", todo="remove one of them")
     if options.is_one_run and (options.schedules > 1 or options.pairs):
         todo = "remove --at, --no-faults and --replay-schedule"
@@ -522,7 +524,7 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
             "--other-leader applies only to a single run",
             todo="add --at, --no-faults or --replay-schedule, or remove the option",
         )
-    if options.max_stall is not None and options.hits:
+    if options.max_stall is not None and options.fault_arguments:
         raise BadInput("--max-stall applies only to runs without faults", todo="remove --max-stall or --at")
     if options.dask and (backend != "sim" or options.is_one_run):
         raise BadInput("--dask applies only to multiple runs in the simulator", todo="remove the option")
@@ -558,7 +560,7 @@ def _run_once(
     from harness.rehearsal.rebind import translate_to_backend
 
     node_names = case.spec.node_names()
-    for fault in case.hits:
+    for fault in case.planned_faults:
         if fault.node and fault.node not in (*node_names, *NODE_ROLES):
             aliases = {role: alias for alias, role in ROLE_ALIASES.items()}
             todo = (
@@ -629,8 +631,8 @@ def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.
         context.exit(ExitCode.FAILED)
     if summary.verdict is single_run.Verdict.VOID:
         with closing(open_lab(case)) as lab:
-            steps = len(build_plan(case.wanted, lab.view(), lab.files).steps)
-        for fault in case.hits:
+            steps = len(build_plan(case.request, lab.view(), lab.files).steps)
+        for fault in case.planned_faults:
             if not 1 <= fault.step <= steps:
                 raise BadInput(
                     f"--at {fault}: the plan has no step {fault.step}", todo=f"choose a step from 1 to {steps}"

@@ -49,6 +49,6 @@ def resume(
         journal=journal_file,
         procedure=procedure,
         accept_stall=accept_stall,
-        mend=reconcile,
+        reconcile=reconcile,
     )
     print_result(context, result, run_options)

@@ -85,7 +85,10 @@ def status(
         if form == "json":
             write(
                 json_data.dump(
-                    {**json_data.status_data(report, snapshot.words, snapshot.assumptions), "example": True}
+                    {
+                        **json_data.status_data(report, snapshot.source_description, snapshot.assumptions),
+                        "example": True,
+                    }
                 ),
                 path,
             )
@@ -118,7 +121,7 @@ def status(
 def _show(snapshot: ClusterSnapshot, output_format: str | None, path: Path | None) -> StatusReport:
     report = build_status_report(snapshot.view, snapshot.files, snapshot.change)
     if output_format == "json":
-        write(json_data.dump(json_data.status_data(report, snapshot.words, snapshot.assumptions)), path)
+        write(json_data.dump(json_data.status_data(report, snapshot.source_description, snapshot.assumptions)), path)
         print_assumptions(snapshot)
         return report
     lines = add_cluster_arguments(

@@ -28,8 +28,10 @@ def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: s
     """
     arguments, data = context.meta[ARGUMENTS], read_bytes(path)
     if not node:
-        way = SANDBOX if context.params.get("use_sandbox") else ""
-        script = Script(path, arguments, reader.extract_procedure(data, str(path), verb) if verb else b"", way)
+        execution_method = SANDBOX if context.params.get("use_sandbox") else ""
+        script = Script(
+            path, arguments, reader.extract_procedure(data, str(path), verb) if verb else b"", execution_method
+        )
         is_size_stated, new_nodes = is_option_set(context, "members"), context.params.get("new_nodes", ())
         return script, build_script_case(
             path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated, new_nodes=new_nodes

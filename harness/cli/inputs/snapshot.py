@@ -43,14 +43,14 @@ class ClusterSnapshot:
     """The state of a cluster at one point in time, as read-only commands use it.
 
     Attributes:
-        words: A description of the source, such as the names of the input files.
+        source_description: A description of the source, such as the names of the input files.
         files: The database files on each node, or None if they are unknown.
         assumptions: The facts that had to be assumed, because the input does not show them.
         unread: The input lines that could not be parsed.
     """
 
     view: ClusterView
-    words: str
+    source_description: str
     files: Mapping[str, NodeFiles] | None = None
     assumptions: tuple[str, ...] = ()
     unread: tuple[Unread, ...] = ()
@@ -192,7 +192,7 @@ def source_lines(found: ClusterSnapshot) -> list[str]:
         f"skipped: {skipped.name}, line {skipped.line}: {skipped.cause}: {skipped.text}" for skipped in found.unread
     ]
     assumed = [f"assumed: {assumption}" for assumption in found.assumptions]
-    return [f"input:   {found.words}", *(f"note:    {note}" for note in found.notes), *unread, *assumed]
+    return [f"input:   {found.source_description}", *(f"note:    {note}" for note in found.notes), *unread, *assumed]
 
 
 def print_assumptions(found: ClusterSnapshot) -> None:

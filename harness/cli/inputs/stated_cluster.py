@@ -73,7 +73,7 @@ def _list_stated_values(context: click.Context, stated: StatedCluster, recorded:
     if recorded is not None:
         statement = replace(statement, **_name(recorded))
     # In the commands that change a cluster, --max-stall also stops the run, so they read the stated limit themselves.
-    has_fault_free_run = "hits" in params and not params["hits"]
+    has_fault_free_run = "fault_arguments" in params and not params["fault_arguments"]
     names = ("file", "members", *_RELEASE_OPTIONS, *(["max_stall"] if has_fault_free_run else []))
     return {name: value for name in names if (value := getattr(statement, name)) is not None}
 

@@ -91,7 +91,7 @@ def bind_procedure(request: PlanRequest) -> PlanRequest:
     accepts_options = function.accepts_options(function.resolve_verb(request.verb))
     if request.from_kubernetes:
         raise BadInput("--from-kubernetes is not supported with a Python procedure", todo="remove the option")
-    if not accepts_options and (request.mend or request.at_once or request.defer_ovs_restart):
+    if not accepts_options and (request.reconcile or request.at_once or request.defer_ovs_restart):
         problem = f"{function} does not accept --reconcile, --ovs-batch-size or --defer-ovs-restart"
         raise BadInput(problem, why="it has no options parameter", todo="add the parameter, or remove the option")
     return replace(request, function=function)

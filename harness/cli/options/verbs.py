@@ -212,7 +212,7 @@ def add_verbs(group: click.Group, options: Decorator, handler: Callable[..., Non
                 request,
                 at_once=batch_size,
                 from_kubernetes=from_kubernetes,
-                mend=parsed.reconcile,
+                reconcile=parsed.reconcile,
                 offline=parsed.offline,
                 defer_ovs_restart=parsed.defer_ovs_restart,
                 fewest_restarts=parsed.fewest_restarts,

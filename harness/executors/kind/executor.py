@@ -249,7 +249,7 @@ class KindExecutor(KubernetesExecutor):
     def check_files(self, database: Database) -> Reply | None:
         return None
 
-    def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
+    def subscribe_to_messages(self, listen: Callable[[RecordedMessage], None]) -> bool:
         return False
 
     def client(self) -> Client:
@@ -292,7 +292,7 @@ class KindExecutor(KubernetesExecutor):
     def _query_without_kubelet(self) -> tuple[Report, ...]:
         return self._injector.query_without_kubelet()
 
-    def felt(self, fault: Fault) -> int:
+    def count_fault_effects(self, fault: Fault) -> int:
         return self._injector.count_fault_effects(fault)
 
     def inject(self, fault: Fault) -> bool:

@@ -166,13 +166,13 @@ class KubernetesExecutor(ClusterExecutor):
         self.lock = lock
         return stale_holder
 
-    def pause_held_rollout(self) -> bool:
-        """Pause the rollout of ovn-central if an earlier run has left it held, and return whether it was held.
+    def pause_delayed_rollout(self) -> bool:
+        """Pause the rollout if an earlier run left it delayed by ``minReadySeconds``. Return whether it was.
 
         No server is queried, because that can take long during an outage.
         """
         central = self.objects.find("Deployment", self.installation.namespace, CENTRAL)
-        if central is None or not rollout_hold.is_held(central["spec"]):
+        if central is None or not rollout_hold.is_delayed(central["spec"]):
             return False
         self._patcher.set_baseline("Deployment", central)
         self.pause(CENTRAL)

@@ -193,8 +193,8 @@ class LeaseLock:
         return self._step
 
     @current_step.setter
-    def current_step(self, words: str) -> None:
-        self._step = words
+    def current_step(self, description: str) -> None:
+        self._step = description
         self._wake.set()
 
     def save_record(self, record: RunRecord) -> None:

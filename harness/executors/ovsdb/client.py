@@ -139,11 +139,11 @@ class ProcessClient:
         self._unseen: dict[str, None] = {}
         self._reads = {database: MonotonicReads(database) for database in DATABASES}
 
-    def start(self, *, sparing: bool = False) -> None:
+    def start(self, *, skips_idle_writes: bool = False) -> None:
         """Discard the recorded writes and start the client's threads. Row numbers continue where they left off.
 
-        ``sparing`` would allow the client to skip writes that are certain to succeed. It has no effect here, because
-        that is never certain with real servers.
+        ``skips_idle_writes`` would allow the client to skip writes that are certain to succeed. It has no effect here,
+        because that is never certain with real servers.
         """
         if self._stopped is None:
             return

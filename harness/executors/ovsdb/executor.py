@@ -568,7 +568,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         paths = [host.database_path(database) for host in self.machines.hosts.values()]
         return self._run("ovsdb-tool", "check-cluster", *(str(path) for path in paths if path.exists()))
 
-    def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
+    def subscribe_to_messages(self, listen: Callable[[RecordedMessage], None]) -> bool:
         return False
 
     # -- cleanup -------------------------------------------------------------------------------------------------------

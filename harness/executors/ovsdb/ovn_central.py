@@ -71,17 +71,18 @@ def northd_command(host: ProcessMachine, addresses: tuple[str, ...]) -> list[str
     ]
 
 
-def await_started(process: subprocess.Popen[bytes], control: Path, words: Path) -> str:
+def await_started(process: subprocess.Popen[bytes], control: Path, output_file: Path) -> str:
     """Wait until a new server responds. Return "" on success, or an error message if it exits or times out.
 
     A daemon serves its control socket from its main loop, so a response means that its files are open.
 
-    ``control`` is the path of that socket. ``words`` is the file with the server's output, which supplies the error.
+    ``control`` is the path of that socket. ``output_file`` is the file with the server's output, which supplies the
+    error.
     """
     deadline = time.monotonic() + SERVER_START_TIMEOUT
     while time.monotonic() < deadline:
         if process.poll() is not None:
-            return _final_output(words) or f"exited with code {process.returncode}"
+            return _final_output(output_file) or f"exited with code {process.returncode}"
         try:
             jsonrpc.send_control_command(control, "version", timeout=deadline - time.monotonic())
         except (OSError, jsonrpc.Refused):

@@ -66,9 +66,9 @@ class SimulatedClient:
     ``happened()``, which returns the number of Kubernetes events, changes. ``now`` returns the simulated time.
     A row that reaches sb while ``is_northd_connected()`` is false counts as seen when that becomes true again.
 
-    If started with ``sparing``, the client saves CPU time by skipping writes and reads that are certain to succeed.
-    That requires a reachable nb leader, idle servers with identical data, no network or disk fault, and no remaining
-    random delays in the schedule. A skipped write counts as acknowledged (``History.rests``).
+    If started with ``skips_idle_writes``, the client saves CPU time by skipping writes and reads that are certain to
+    succeed. That requires a reachable nb leader, idle servers with identical data, no network or disk fault, and no
+    remaining random delays in the schedule. A skipped write counts as acknowledged (``History.rests``).
     """
 
     def __init__(
@@ -116,11 +116,11 @@ class SimulatedClient:
         self._nb_latency = self._sb_delay = 0.0
         """The last write's latency in nb, and the further delay until its row appeared in sb, in seconds."""
 
-    def start(self, *, sparing: bool = False) -> None:
+    def start(self, *, skips_idle_writes: bool = False) -> None:
         if self._running:
             return
         self._running, self._stopped = True, None
-        self._skips_when_idle, self._idle_checked_at = sparing, (-1, -1)
+        self._skips_when_idle, self._idle_checked_at = skips_idle_writes, (-1, -1)
         self._retries_writes = self._is_retrying = False
         self._skipped_writes.clear()
         self._northd_outages.clear()

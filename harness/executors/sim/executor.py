@@ -354,7 +354,7 @@ class SimulatedExecutor(FakeKubeExecutor[SimulatedRuntime]):
         """Make the member ``node`` the leader of ``databases``, or let a spare win its first nb election."""
         choose_leader(self, self.machines, node, databases)
 
-    def overhear(self, listen: Callable[[RecordedMessage], None]) -> bool:
+    def subscribe_to_messages(self, listen: Callable[[RecordedMessage], None]) -> bool:
         message_trace.trace_messages(self.machines.world.network, self.now, listen)
         return True
 

@@ -31,7 +31,7 @@ def check_unfinished_change(plan: Plan, view: ClusterView, inspect_files: FileIn
         return plan
     if classify_run(record, view, inspect_files) is not RunState.OPEN:
         return plan
-    change = UnfinishedChange(clean(record.words), resume_advice(record))
+    change = UnfinishedChange(clean(record.description), resume_advice(record))
     seen = f"the run to {change.description} is unfinished"
     if obstacle := _find_obstacle(plan, record, view):
         # This refusal replaces the others, whose advice does not take the unfinished run into account.

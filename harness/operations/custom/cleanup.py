@@ -71,7 +71,7 @@ class Cleanup:
         is_closed = is_final and (is_done or self._is_guarded)
         if is_closed and record.run_id and record.is_open:
             state = DONE if is_done else ABORTED
-            lock.save_record(replace(record, state=state, ended=utc_now(), safe=True, said="", pending_steps=()))
+            lock.save_record(replace(record, state=state, ended=utc_now(), safe=True, stop_reason="", pending_steps=()))
         if left.steps:
             command = f"ovnswap abort{' --rollback' * is_rolled_back}{procedure_option(find_author(self._record))}"
             todo = "do them manually; the run is now closed" if is_closed else f"to run them: {command}"

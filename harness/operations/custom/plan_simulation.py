@@ -116,7 +116,7 @@ class _SimulatedRun:
 
     def run(self, pace: Pace, limit: StallLimit) -> SimulationResult:
         client = self._lab.client()
-        client.start(sparing=True)
+        client.start(skips_idle_writes=True)
         try:
             failure = self._run_steps(pace)
             if not failure:

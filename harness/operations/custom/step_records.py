@@ -29,10 +29,13 @@ def with_pending_steps(request: PlanRequest, runs: Sequence[RunRecord], warn: Ca
     if (record := unfinished(runs)) is None or not find_author(record):
         return request
     pending = PendingSteps.from_record(record)
-    if record.words == request.description:
+    if record.description == request.description:
         return replace(request, pending=pending)
     if pending.steps:
-        warn(f"warning: this plan omits the pending steps of the run to {clean(record.words)}: {pending.describe()}")
+        warn(
+            f"warning: this plan omits the pending steps of the run to {clean(record.description)}: "
+            f"{pending.describe()}"
+        )
     return request
 
 

@@ -85,13 +85,15 @@ def _check_members(view: ClusterView, last: RunRecord) -> list[Check]:
         elif names != expected:
             differences[database] = clean(
                 f"{database} has members {', '.join(sorted(names))}, but expected {', '.join(sorted(expected))} after "
-                f"{last.words}"
+                f"{last.description}"
             )
     if not differences:
-        return [Check(MEMBERS, OK, f"the members are as expected after {last.words}")]
+        return [Check(MEMBERS, OK, f"the members are as expected after {last.description}")]
     if _is_membership_consistent(view):
         members = join_names(sorted(list_member_names(view, DATABASES[0])))
-        seen = clean(f"the members have changed since the last recorded run, {last.words}: they are now {members}")
+        seen = clean(
+            f"the members have changed since the last recorded run, {last.description}: they are now {members}"
+        )
         why = f"nb, sb, NODE_IPS, the labels and the replicas agree, and {_UNRECORDED}"
         return [Check(MEMBERS, WARN, seen, why, "if you did not intend this change, find out who made it")]
     why = "a later change is incomplete, or the run failed"

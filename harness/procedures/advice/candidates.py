@@ -17,7 +17,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import FileInspector, PlanRequest, build_plan
 
 OPTION_VARIANTS = ((False, False), (False, True), (True, False), (True, True))
-"""The values of (``accept_stall``, ``mend``) with which a candidate plan is tried, in order."""
+"""The values of (``accept_stall``, ``reconcile``) with which a candidate plan is tried, in order."""
 SPARE = Node("spare", "192.0.2.1")
 """A placeholder for a node that the operator must choose or provision. It uses an RFC 5737 documentation address."""
 
@@ -109,10 +109,10 @@ class CandidatePlans:
         """Yield the requests that make the running ``node`` a healthy member."""
         repair = PlanRequest(ProcedureName.GUARDED, PlanVerb.REPAIR, node.name)
         for stall in (False, True):
-            yield replace(repair, accept_stall=stall, mend=repair in tried)
+            yield replace(repair, accept_stall=stall, reconcile=repair in tried)
         if node.address not in health.all_member_hosts(self.view):
             for stall, reconcile in OPTION_VARIANTS:
-                yield PlanRequest(ProcedureName.GUARDED, join_verb, node.name, accept_stall=stall, mend=reconcile)
+                yield PlanRequest(ProcedureName.GUARDED, join_verb, node.name, accept_stall=stall, reconcile=reconcile)
         elif node_lists.is_blocked_by_pause(self.view, node):
             # Unlike a plain resume, this plan checks the member before each restart.
             yield PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, node.name)
@@ -121,13 +121,13 @@ class CandidatePlans:
         """Yield the requests that replace or remove the member ``name``, whose node is down or deleted."""
         for stall, reconcile in OPTION_VARIANTS:
             yield PlanRequest(
-                ProcedureName.GUARDED, PlanVerb.REPLACE, name, self._spare, accept_stall=stall, mend=reconcile
+                ProcedureName.GUARDED, PlanVerb.REPLACE, name, self._spare, accept_stall=stall, reconcile=reconcile
             )
         for stall, reconcile in OPTION_VARIANTS:
-            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, mend=reconcile)
+            yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REMOVE, name, accept_stall=stall, reconcile=reconcile)
         for node in self.view.labelled():  # An incomplete change may have prepared a node that has not joined yet.
             if node.ready and node.address in set(self.view.node_ips) - health.all_member_hosts(self.view):
-                yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REPLACE, name, node.name, mend=True)
+                yield PlanRequest(ProcedureName.GUARDED, PlanVerb.REPLACE, name, node.name, reconcile=True)
 
     def _list_recovery_candidates(self, gone: list[str]) -> Iterator[PlanRequest]:
         """Yield the recoveries if a database has no leader. ``gone`` lists the addresses that no node has."""

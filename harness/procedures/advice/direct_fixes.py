@@ -156,7 +156,9 @@ class DirectFixes:
             if self._has_unfinished_run or (files is not None and all(map(files.is_known, DATABASES))):
                 continue
             for stall, reconcile in OPTION_VARIANTS:
-                request = PlanRequest(ProcedureName.GUARDED, PlanVerb.ADD, name, accept_stall=stall, mend=reconcile)
+                request = PlanRequest(
+                    ProcedureName.GUARDED, PlanVerb.ADD, name, accept_stall=stall, reconcile=reconcile
+                )
                 if self._plans.is_allowed(request):
                     before = f"add {name} again, because it may have rows that the members lack: "
                     after = "; or, if you removed it on purpose, remove its label and check the status again"

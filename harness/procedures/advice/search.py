@@ -74,7 +74,7 @@ class RemedySearch:
             return remedy
         # Ask for missing input first. Every plan is refused without it, and a node that one database does not list may
         # still be a member of the other.
-        if incomplete := stale_input.partly_told.detect(self._view):
+        if incomplete := stale_input.incomplete_input.detect(self._view):
             return Remedy.from_check(incomplete[0])
         return self._fixes.reconcile_configuration(check) or self._fixes.unblock_rollout(check)
 

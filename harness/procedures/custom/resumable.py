@@ -71,7 +71,7 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
 
 def _explain_handover(view: ClusterView, verb: str, nodes: Sequence[str], options: PlanOptions) -> str:
     """Return why a plain list of steps does not apply to the cluster in ``view``, or "" if it does."""
-    if options.mend:
+    if options.reconcile:
         return "--reconcile was given"
     if problems := health.all_problems(view):
         return str(problems[0])

@@ -171,7 +171,7 @@ class StepBuilder:
         """Yield a wait for each node that becomes a voter without any command, as after an interrupted scale-up."""
         if not (self._change.lists_first and self._chosen.lists_every_voter):
             return
-        settled = kubernetes.settle(self._change, state._replace(held=True)).state
+        settled = kubernetes.settle(self._change, state._replace(paused=True)).state
         for host in self._to_hosts(without(self._change.find_ready(settled), self._change.find_ready(state))):
             yield steps.AwaitVoter(self._view.name_at(host), host)
 

@@ -1,7 +1,7 @@
 """The base class for steps. A step is one operator action, with its commands, checks and rollback.
 
 Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
-cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access the cluster.
+cluster. Only :meth:`Step.act`, :meth:`Step.while_waiting` and :meth:`Step.finish` access the cluster.
 """
 
 from __future__ import annotations
@@ -213,7 +213,7 @@ class Step:
         """Return None if the step is complete, or else a description of what it is waiting for."""
         return None
 
-    def tend(self, executor: Executor, view: ClusterView) -> None:
+    def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         """Perform any action that is needed while the step is waiting.
 
         The runner calls this each time that it checks for completion, so an action that had no effect is tried again.

@@ -200,9 +200,9 @@ class KeepTogether(Goal):
         return (*transfers, *command_lines.await_checker(view))
 
     def act(self, executor: Executor, view: ClusterView) -> None:
-        self.tend(executor, view)
+        self.while_waiting(executor, view)
 
-    def tend(self, executor: Executor, view: ClusterView) -> None:
+    def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         leaders = find_leader_hosts(view)
         if are_leaders_split(leaders.values(), (self.leaver, self.newcomer)):
             database = next(database for database, host in leaders.items() if host == self.newcomer)

@@ -330,7 +330,7 @@ class AwaitNotReady(Goal):
         wait = f"kubectl wait {where} pod/{name} --for=condition=Ready=false --timeout=180s"
         return (f"{wait} || kubectl delete pod {where} {name}",)
 
-    def tend(self, executor: Executor, view: ClusterView) -> None:
+    def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         """Delete the pod if its servers are still trying to join, because such a pod stays Ready and has no data."""
         pod = view.central_pod(self.node)
         statuses = [status for database in DATABASES for node, status in view.statuses(database) if node == self.node]

@@ -210,7 +210,7 @@ class ResumeRollout(Step):
         workload = view.workload(self.workload)
         if workload is None or not workload.is_held:
             return super().commands(view)
-        # kubectl refuses to resume a held rollout, and an earlier step may or may not have paused it.
+        # kubectl refuses to resume a rollout that is only delayed, and an earlier step may or may not have paused it.
         pause = rollout_hold.build_pause_patch(workload.saved)
         return (command_lines.patch_command(view, self.workload, pause), *super().commands(view))
 
@@ -341,7 +341,7 @@ def restart_member_pod(executor: Executor, pod: Pod, deadline: float, isolated_h
     def has_recovered() -> bool:
         view = executor.view()
         if isolated_hosts:
-            KeepTogether(*isolated_hosts).tend(executor, view)
+            KeepTogether(*isolated_hosts).while_waiting(executor, view)
         replaced = all(other.name != pod.name for other in view.pods_of(CENTRAL))
         replacement = view.central_pod(pod.node or "")
         return replaced and replacement is not None and replacement.ready and not health.all_problems(view)
@@ -577,7 +577,9 @@ class RollNextPod(Step):
             # Wait out minReadySeconds while the rollout is still paused. Once resumed, it would delete its next pod
             # after that delay, even if another member has failed in the meantime.
             with suppress(WaitTimeout):
-                executor.wait(lambda: self.tend(executor, executor.view()), remaining, "minReadySeconds to pass")
+                executor.wait(
+                    lambda: self.while_waiting(executor, executor.view()), remaining, "minReadySeconds to pass"
+                )
             executor.wait(
                 lambda: self.blocked(executor.view()) is None, SETTLE_TIMEOUT, "all other servers to be healthy"
             )
@@ -629,7 +631,7 @@ class RollNextPod(Step):
         def is_replaced() -> bool:
             now = executor.view()
             if not (done := self.stage(now) in REPLACED_STAGES):
-                self.tend(executor, now)
+                self.while_waiting(executor, now)
             return done
 
         central = executor.view().workload(CENTRAL)
@@ -681,7 +683,7 @@ class RollNextPod(Step):
             unready.remove(unplaced)
         return unready, has_departed
 
-    def tend(self, executor: Executor, view: ClusterView) -> None:
+    def while_waiting(self, executor: Executor, view: ClusterView) -> None:
         """Fail if a member's pod cannot be placed, and keep both leaders reachable from one pod.
 
         Restarting a leader causes an election, after which the hosts in ``apart`` may lead one database each.
@@ -701,7 +703,7 @@ class RollNextPod(Step):
                 todo="rerun this command to plan the remaining steps from the current state",
             )
         if self.apart:
-            KeepTogether(*self.apart).tend(executor, view)
+            KeepTogether(*self.apart).while_waiting(executor, view)
 
     def _find_excluded_member_pod(self, view: ClusterView) -> Pod | None:
         """Return an updated pod that cannot start on its member's node, unless this step expects that."""

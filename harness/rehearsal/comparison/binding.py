@@ -18,8 +18,8 @@ from harness.rehearsal.rebind import translate_step
 
 def list_required_nodes(case: Case) -> list[str]:
     """Return the members in NODE_IPS order, followed by the spare nodes that the change or a fault involves."""
-    spec, request = case.spec, case.wanted
-    involved = {request.node, request.spare, *request.gone, *(fault.node for fault in case.hits)}
+    spec, request = case.spec, case.request
+    involved = {request.node, request.spare, *request.gone, *(fault.node for fault in case.planned_faults)}
     involved.update(node for _, node in spec.begin)
     names = spec.node_names()
     spares = [name for name in names[spec.members :] if name in involved or spec.address(name) in involved]
@@ -49,12 +49,12 @@ def bind_case(case: Case, view: ClusterView) -> Case:
         return names.get(node, addresses.get(node, node))
 
     request = replace(
-        case.wanted,
-        node=rename(case.wanted.node),
-        spare=rename(case.wanted.spare),
-        gone=tuple(map(rename, case.wanted.gone)),
-        given=_translate_plan(case.wanted.given, names, addresses),
-        saved=_translate_plan(case.wanted.saved, names, addresses),
+        case.request,
+        node=rename(case.request.node),
+        spare=rename(case.request.spare),
+        gone=tuple(map(rename, case.request.gone)),
+        given=_translate_plan(case.request.given, names, addresses),
+        saved=_translate_plan(case.request.saved, names, addresses),
     )
     spec = replace(
         _describe_lab(view, case.spec),
@@ -62,8 +62,8 @@ def bind_case(case: Case, view: ClusterView) -> Case:
         leaders=tuple(map(rename, case.spec.leaders)),
         begin=tuple((fault, rename(node)) for fault, node in case.spec.begin),
     )
-    faults = tuple(replace(fault, node=rename(fault.node)) for fault in case.hits)
-    return replace(case, wanted=request, spec=spec, hits=faults)
+    faults = tuple(replace(fault, node=rename(fault.node)) for fault in case.planned_faults)
+    return replace(case, request=request, spec=spec, planned_faults=faults)
 
 
 def _describe_lab(view: ClusterView, requested: ClusterSpec) -> ClusterSpec:
@@ -109,10 +109,12 @@ def renumber_faults(case: Case, requested: Sequence[Step], actual: Sequence[Step
         for block in matcher.get_matching_blocks()
         for offset in range(1, block.size + 1)
     }
-    for fault in case.hits:
+    for fault in case.planned_faults:
         if fault.step not in numbers:
             raise OvnswapError(
                 f"the plan for this lab has no equivalent of step {fault.step} ({requested[fault.step - 1].title})",
                 todo="select the lab's releases with --kubernetes and --kube-ovn, or choose another step",
             )
-    return replace(case, hits=tuple(replace(fault, step=numbers[fault.step]) for fault in case.hits))
+    return replace(
+        case, planned_faults=tuple(replace(fault, step=numbers[fault.step]) for fault in case.planned_faults)
+    )

@@ -95,7 +95,7 @@ def predict(case: Case, controls: Controls) -> Prediction:
 def simulate_steps(case: Case) -> tuple[Step, ...]:
     """Return the steps that the procedure of ``case`` plans in the simulator."""
     with closing(open_lab(case)) as lab:
-        return build_plan(case.wanted, lab.view(), lab.files).steps
+        return build_plan(case.request, lab.view(), lab.files).steps
 
 
 def compare_cases(
@@ -111,7 +111,9 @@ def compare_cases(
         case = prediction.summary.case
         listener.start_case(number, case)
         steps = simulate_steps(case)
-        comparison = Comparison(case, tuple(steps[fault.step - 1].title for fault in case.hits), prediction.summary)
+        comparison = Comparison(
+            case, tuple(steps[fault.step - 1].title for fault in case.planned_faults), prediction.summary
+        )
         lab = None
         try:
             with closing(create_lab()) as lab:
@@ -140,7 +142,7 @@ def _compare(
         has_same_leaders = place_leaders(lab, find_leaders(healthy_copy.view()))
         _align_restart_order(lab, healthy_copy.view())
     apply_initial_faults(lab, replace(case.spec, leaders=()))
-    real_steps = build_plan(case.wanted, lab.view(), lab.files).steps
+    real_steps = build_plan(case.request, lab.view(), lab.files).steps
     real_case = binding.renumber_faults(case, steps, real_steps)
     with listener.record_run() as recorder:
         actual = _execute(RehearsalRun(real_case, lab, real_case.tape(), recorder), controls)

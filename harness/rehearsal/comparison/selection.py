@@ -36,9 +36,9 @@ def list_candidates(
     candidates = []
     for fault in faults:
         variants = single_faults.pseudorandom_order(single_faults.single_faults(case, points, [fault]))
-        variants = [variant for variant in variants if is_allowed(variant.hits[0])]
-        variants.sort(key=lambda variant: _rank_injection_point(variant.hits[0], steps))
-        candidates += _interleave(variants, lambda variant: variant.hits[0].step)[:count]
+        variants = [variant for variant in variants if is_allowed(variant.planned_faults[0])]
+        variants.sort(key=lambda variant: _rank_injection_point(variant.planned_faults[0], steps))
+        candidates += _interleave(variants, lambda variant: variant.planned_faults[0].step)[:count]
     return candidates
 
 
@@ -60,7 +60,7 @@ def choose_riskiest(candidates: Sequence[Case], runs: int) -> list[Prediction]:
     predictions = [predict(candidate, controls) for candidate in candidates]
     effective = [prediction for prediction in predictions if prediction.summary.verdict is not Verdict.VOID]
     effective.sort(key=_measure_damage, reverse=True)
-    return _interleave(effective, lambda prediction: prediction.summary.case.hits[0].trouble)[:runs]
+    return _interleave(effective, lambda prediction: prediction.summary.case.planned_faults[0].fault_name)[:runs]
 
 
 def _measure_damage(prediction: Prediction) -> tuple[bool, bool, float, float]:

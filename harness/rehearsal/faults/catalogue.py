@@ -110,9 +110,9 @@ class NamedFault:
     """A fault that the user can select by name.
 
     Attributes:
-        words: A human-readable description.
+        description: A human-readable description.
         faults: If the fault affects a node, the (delay in simulated seconds, fault kind) pairs to inject.
-        hands: The operator fault or interference to simulate, or None for a fault on a node.
+        operator_fault: The operator fault or interference to simulate, or None for a fault on a node.
         setup_fault: A fault kind that is applied to every node before the plan starts, such as saving a copy of its
             files.
         gate_order: How early the gate tries the fault.
@@ -120,9 +120,9 @@ class NamedFault:
     """
 
     name: str
-    words: str
+    description: str
     faults: tuple[tuple[float, FaultKind], ...] = ()
-    hands: OperatorFault | None = None
+    operator_fault: OperatorFault | None = None
     setup_fault: FaultKind | None = None
     _: KW_ONLY
     gate_order: GateOrder
@@ -169,14 +169,14 @@ def _temporary_fault(name: str, description: str, kind: FaultKind, *, seconds: f
 
 def _operator_fault(name: str, description: str, fault: OperatorFault, *, order: GateOrder) -> NamedFault:
     """Define a failure of the operator's own run."""
-    return NamedFault(name, description, hands=fault, gate_order=order, interference=Interference.NONE)
+    return NamedFault(name, description, operator_fault=fault, gate_order=order, interference=Interference.NONE)
 
 
 def _interference(
     name: str, description: str, fault: OperatorFault, *, kind: Interference, order: GateOrder
 ) -> NamedFault:
     """Define an action of another operator or tool."""
-    return NamedFault(name, description, hands=fault, gate_order=order, interference=kind)
+    return NamedFault(name, description, operator_fault=fault, gate_order=order, interference=kind)
 
 
 _F = FaultKind
@@ -410,7 +410,7 @@ _OPTIONAL_FAULTS = (
         "old-node-gone",
         "the old node loses power permanently, and its Node object is deleted (only if selected by name)",
         ((0.0, _F.NODE_DOWN),),
-        hands=OperatorFault.NODE_DELETED,
+        operator_fault=OperatorFault.NODE_DELETED,
         gate_order=GateOrder.NORMAL,
         interference=Interference.NONE,
     ),

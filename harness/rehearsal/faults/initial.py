@@ -59,7 +59,7 @@ _RECOVERY_FAULTS = (
 )
 
 INITIAL_FAULTS = {
-    **{name: fault for name, fault in FAULTS.items() if fault.hands is None},
+    **{name: fault for name, fault in FAULTS.items() if fault.operator_fault is None},
     **{fault.name: fault for fault in (*MISCONFIGURATIONS, *_RECOVERY_FAULTS)},
     OLD_FILES: _initial_fault(OLD_FILES, "the spare node is a former member and still has its database files"),
     LEADS: _initial_fault(LEADS, "the member leads nb and sb, or the spare node wins its first election in nb"),

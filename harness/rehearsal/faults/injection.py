@@ -71,12 +71,12 @@ class NoEffect(BaseException):
 class InjectedFault:
     """An injected fault and whether it had an effect. Some faults, such as a full disk, take effect only later."""
 
-    def __init__(self, lab: LabExecutor, hit: PlannedFault, moment: FaultContext) -> None:
-        self.planned = hit
+    def __init__(self, lab: LabExecutor, planned_fault: PlannedFault, moment: FaultContext) -> None:
+        self.planned = planned_fault
         self.context = moment
         self.changed = False
         self._lab = lab
-        fault = catalogue.get_fault(hit.trouble)
+        fault = catalogue.get_fault(planned_fault.fault_name)
         delay = max((after for after, kind in fault.faults if kind is FaultKind.NODE_DOWN), default=0.0)
         self._harmless_until = lab.now() + delay
         self._latent: list[tuple[Fault, int]] = []
@@ -84,7 +84,7 @@ class InjectedFault:
     def inject(self, fault: Fault) -> None:
         """Inject ``fault`` and track whether it has an effect."""
         if fault.kind in LATENT_FAULTS:
-            self._latent.append((fault, self._lab.felt(fault)))
+            self._latent.append((fault, self._lab.count_fault_effects(fault)))
             self._lab.inject(fault)
         else:
             self.changed |= self._lab.inject(fault)
@@ -106,11 +106,11 @@ class InjectedFault:
         The result is always False for an operator fault other than instant interference, because it can take effect
         until the run ends.
         """
-        fault = catalogue.get_fault(self.planned.trouble)
-        return not (self.changed or self._latent) and (fault.hands is None or fault.interference.is_instant)
+        fault = catalogue.get_fault(self.planned.fault_name)
+        return not (self.changed or self._latent) and (fault.operator_fault is None or fault.interference.is_instant)
 
     def had_effect(self) -> bool:
-        return self.changed or any(self._lab.felt(fault) > before for fault, before in self._latent)
+        return self.changed or any(self._lab.count_fault_effects(fault) > before for fault, before in self._latent)
 
 
 class FaultInjector(ExecutorWrapper):
@@ -139,7 +139,7 @@ class FaultInjector(ExecutorWrapper):
         self._watch = ToleranceWatch(lab)
         self.monitor = StepContracts()
         self._case = case
-        self._pending_faults = list(case.hits)
+        self._pending_faults = list(case.planned_faults)
         self._on_injection_point = reached
         self._automation = second_operator.OutdatedAutomation(lab.view())
         self._step = 0
@@ -174,8 +174,8 @@ class FaultInjector(ExecutorWrapper):
         self._broken_nodes: dict[str, None] = {}
         self._healed = False
         self._faults_end_at = 0.0
-        for planned in case.hits:
-            missing = sorted(kind.value for kind in catalogue.get_fault(planned.trouble).kinds - lab.faults)
+        for planned in case.planned_faults:
+            missing = sorted(kind.value for kind in catalogue.get_fault(planned.fault_name).kinds - lab.faults)
             if missing:
                 todo = "choose another fault, or use --backend sim"
                 raise BadInput(f"{lab.name} cannot inject {', '.join(missing)} on this machine", todo=todo)
@@ -216,12 +216,12 @@ class FaultInjector(ExecutorWrapper):
 
     def switch_case(self, case: Case) -> None:
         """Replace the planned faults with those of ``case``. Call this only before the first fault is injected."""
-        self._case, self._pending_faults, self._on_injection_point = case, list(case.hits), None
+        self._case, self._pending_faults, self._on_injection_point = case, list(case.planned_faults), None
 
     def prepare_for_retry(self) -> None:
         """Prepare for the operator's retry: end the faults that affect the operator, and discard all pending faults."""
         if self._on_injection_point is not None:
-            self._on_injection_point(lambda _hit: True)
+            self._on_injection_point(lambda _fault: True)
         self._dead = False
         self._methods_losing_response = ()
         self._failing_call = None
@@ -437,8 +437,8 @@ class FaultInjector(ExecutorWrapper):
         raise NoEffect
 
     def _inject(self, planned: PlannedFault) -> None:
-        fault, node = catalogue.get_fault(planned.trouble), self._resolve_node(planned)
-        if fault.hands is None and not node and planned.node in catalogue.RAFT_ROLES:
+        fault, node = catalogue.get_fault(planned.fault_name), self._resolve_node(planned)
+        if fault.operator_fault is None and not node and planned.node in catalogue.RAFT_ROLES:
             self._timeline.log_event(self._lab.now(), f"{fault.name} waits until a node has the role {planned.node}")
             self._awaiting_role.append(planned)
             return
@@ -448,15 +448,15 @@ class FaultInjector(ExecutorWrapper):
         injected = InjectedFault(self._lab, planned, replace(context, tolerance=self._watch.tolerance()))
         self._injected.append(injected)
         self._faults_end_at = max(self._faults_end_at, self._lab.now() + fault.duration)
-        if fault.hands is None:
+        if fault.operator_fault is None:
             self._inject_node_fault(fault, injected, node)
-        elif fault.hands is OperatorFault.NODE_DELETED:
+        elif fault.operator_fault is OperatorFault.NODE_DELETED:
             self._delete_old_node(injected)
         elif fault in catalogue.COMMAND_FAULTS:
             self._break_command(fault, injected)
         else:
-            self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
-            self._inject_operator_fault(injected, fault.hands)
+            self._timeline.log_event(self._lab.now(), f"operator: {fault.description}", MarkKind.OPERATOR)
+            self._inject_operator_fault(injected, fault.operator_fault)
 
     def _inject_awaiting_role(self) -> None:
         """Inject each delayed fault whose role a node has by now."""
@@ -466,7 +466,7 @@ class FaultInjector(ExecutorWrapper):
                 self._inject(planned)
 
     def _log_missing_role(self, planned: PlannedFault) -> None:
-        message = f"{planned.trouble} was not injected: no node has the role {planned.node}"
+        message = f"{planned.fault_name} was not injected: no node has the role {planned.node}"
         self._timeline.log_event(self._lab.now(), message)
 
     def _resolve_node(self, planned: PlannedFault) -> str:
@@ -504,7 +504,7 @@ class FaultInjector(ExecutorWrapper):
             self._context.faults_end_at = math.inf  # No procedure can make a join finish until the ports are open.
         if partial_heal.is_lasting(named_fault.kinds):
             self._broken_nodes.update(dict.fromkeys(targets))
-        self._timeline.log_event(self._lab.now(), f"{' and '.join(targets)}: {named_fault.words}", MarkKind.FAULT)
+        self._timeline.log_event(self._lab.now(), f"{' and '.join(targets)}: {named_fault.description}", MarkKind.FAULT)
         for delay, kind in named_fault.faults:
             fault = Fault(kind, () if kind is FaultKind.HEAL else targets)
             if kind is FaultKind.PARTITION and not delay:
@@ -554,7 +554,7 @@ class FaultInjector(ExecutorWrapper):
             case OperatorFault.LOCK | OperatorFault.SLOW | OperatorFault.CLOCK:
                 # These faults model the behavior of ovnswap's executor for real clusters. Runbooks and scripts do not
                 # use that executor, so the faults do not apply to them.
-                if is_guarded(self._case.wanted.procedure) and self._case.export is None:
+                if is_guarded(self._case.request.procedure) and self._case.export is None:
                     self._active_operator_faults[operator_fault] = injected, self._lab.now()
             case OperatorFault.DIES:
                 injected.changed = self._dead = True
@@ -563,8 +563,8 @@ class FaultInjector(ExecutorWrapper):
     def _break_command(self, fault: NamedFault, injected: InjectedFault) -> None:
         if self._command is None:
             return
-        self._timeline.log_event(self._lab.now(), f"operator: {fault.words}", MarkKind.HANDS)
-        seconds = math.inf if fault.hands is OperatorFault.COMMAND_HANGS else 0.0
+        self._timeline.log_event(self._lab.now(), f"operator: {fault.description}", MarkKind.OPERATOR)
+        seconds = math.inf if fault.operator_fault is OperatorFault.COMMAND_HANGS else 0.0
         require_command_log(self._lab.command_runner).set_results(self._command.title, [1], seconds)
         injected.changed = self._has_faulty_command = True
 
@@ -610,11 +610,11 @@ class FaultInjector(ExecutorWrapper):
         if self._automation.kick_unlisted_servers(lab, lambda: self._context.exempt_quorum_loss(self._lab.now())):
             injected.changed = True
             self._timeline.log_event(
-                self._lab.now(), "automation kicked a server that is not in its list", MarkKind.HANDS
+                self._lab.now(), "automation kicked a server that is not in its list", MarkKind.OPERATOR
             )
 
     def _start_second_operator(self, injected: InjectedFault, operator_fault: OperatorFault) -> None:
-        request, old_address = self._case.wanted, ""
+        request, old_address = self._case.request, ""
         if operator_fault is OperatorFault.OTHER:
             targets, view = (request.node, request.spare), self._automation.view
             node_name = second_operator.pick_uninvolved_member(view, targets)
@@ -624,7 +624,7 @@ class FaultInjector(ExecutorWrapper):
             old_address = node.address if (node := view.node(request.node)) is not None else ""
 
         def log(message: str) -> None:
-            self._timeline.log_event(self._lab.now(), f"the second operator: {message}", MarkKind.HANDS)
+            self._timeline.log_event(self._lab.now(), f"the second operator: {message}", MarkKind.OPERATOR)
 
         lab = ObservedExecutor(self._lab, self._observer, "the second operator")
         operator = SecondOperator(lab, lambda: build_plan(request, self._lab.view(), self._lab.files), log)

@@ -67,23 +67,28 @@ def order_in_rounds(cases: Sequence[Case], changing: Collection[int] = ()) -> li
     If a step lowers the fault tolerance, the first round injects its node faults at the lowest tolerance.
     """
     kinds = {
-        name: number for number, name in enumerate(sorted({fault.trouble for case in cases for fault in case.hits}))
+        name: number
+        for number, name in enumerate(sorted({fault.fault_name for case in cases for fault in case.planned_faults}))
     }
     counts: Counter[tuple[tuple[int, str], ...]] = Counter()
     ranked: list[tuple[int, bool, int, Case]] = []
     for case in sorted(pseudorandom_order(cases), key=_is_node_fault_at_lowest_tolerance, reverse=True):
-        cell = tuple((fault.step, fault.trouble) for fault in case.hits)
-        diagonal = sum(kinds[fault.trouble] - fault.step for fault in case.hits[:1])
+        cell = tuple((fault.step, fault.fault_name) for fault in case.planned_faults)
+        diagonal = sum(kinds[fault.fault_name] - fault.step for fault in case.planned_faults[:1])
         # Cases with the same diagonal pair each step with a different fault type. Take every second diagonal first, so
         # that all fault types appear early.
-        is_read_only = all(fault.step not in changing for fault in case.hits)
+        is_read_only = all(fault.step not in changing for fault in case.planned_faults)
         ranked.append((counts[cell], is_read_only, 2 * diagonal % max(1, len(kinds)), case))
         counts[cell] += 1
     return [case for *_, case in sorted(ranked, key=lambda entry: entry[:3])]
 
 
 def _is_node_fault_at_lowest_tolerance(case: Case) -> bool:
-    return len(case.hits) == 1 and case.hits[0].position is Position.TOLERANCE and bool(case.hits[0].node)
+    return (
+        len(case.planned_faults) == 1
+        and case.planned_faults[0].position is Position.TOLERANCE
+        and bool(case.planned_faults[0].node)
+    )
 
 
 def shuffled_indexes(count: int) -> Iterator[int]:
@@ -114,9 +119,9 @@ class AllPairs:
     There can be millions, so they are generated lazily. The order is pseudorandom, so any prefix is an unbiased sample.
     """
 
-    def __init__(self, case: Case, hits: Sequence[PlannedFault], sources: Sequence[ScheduleSource]) -> None:
+    def __init__(self, case: Case, planned_faults: Sequence[PlannedFault], sources: Sequence[ScheduleSource]) -> None:
         self._case = case
-        self._faults = hits
+        self._faults = planned_faults
         self._sources = sources
 
     def __len__(self) -> int:
@@ -129,7 +134,7 @@ class AllPairs:
             # for n.
             second = (1 + isqrt(1 + 8 * pair)) // 2
             faults = self._faults[pair - comb(second, 2)], self._faults[second]
-            yield _with_nth_schedule(replace(self._case, hits=faults), number, self._sources[number])
+            yield _with_nth_schedule(replace(self._case, planned_faults=faults), number, self._sources[number])
 
 
 def all_pairs(
@@ -142,7 +147,7 @@ def all_pairs(
 
     There are typically millions of pairs, which take days to run.
     """
-    faults = [single.hits[0] for single in single_faults(case, injection_points, named_faults)]
+    faults = [single.planned_faults[0] for single in single_faults(case, injection_points, named_faults)]
     return AllPairs(case, faults, sources or (case.source,))
 
 
@@ -169,7 +174,7 @@ class _FaultPairFactors:
         if a // 3 != c // 3:
             return True
         if kinds == (1, 2):
-            return (self.faults[b].hands is not None) == (d == 0)
+            return (self.faults[b].operator_fault is not None) == (d == 0)
         if kinds == (0, 2):
             return d == 0 or any(name == self.nodes[d] for name, _ in self.points[b].nodes)
         return True
@@ -177,7 +182,11 @@ class _FaultPairFactors:
     def next_similar_fault(self, fault_index: int) -> int:
         """Return the index of the next fault with the same kind of target (node or operator)."""
         order: list[int] = [*range(fault_index + 1, len(self.faults)), *range(fault_index + 1)]
-        return next(n for n in order if (self.faults[n].hands is None) == (self.faults[fault_index].hands is None))
+        return next(
+            n
+            for n in order
+            if (self.faults[n].operator_fault is None) == (self.faults[fault_index].operator_fault is None)
+        )
 
     def planned_fault(self, point_index: int, fault_index: int, node: int) -> PlannedFault:
         point = self.points[point_index]
@@ -201,4 +210,4 @@ def covering_fault_pairs(
         if first == second:
             second = factors.planned_fault(row[3], factors.next_similar_fault(row[4]), row[5])
         if first != second:
-            yield replace(case, hits=(first, second))
+            yield replace(case, planned_faults=(first, second))

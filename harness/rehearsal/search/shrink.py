@@ -103,10 +103,10 @@ class _Shrinker:
 
     def minimize_faults(self) -> None:
         """Find the smallest subset of the faults that still fails. Try each subset without random delays first."""
-        planned = self._case.hits
+        planned = self._case.planned_faults
         for count in range(len(planned)):
             for subset in combinations(planned, count):
-                fewer = replace(self._case, hits=subset)
+                fewer = replace(self._case, planned_faults=subset)
                 if self._still_fails(fewer.with_schedule(ScheduleSource())) or (
                     self._has_custom_schedule and self._still_fails(fewer)
                 ):
@@ -114,17 +114,17 @@ class _Shrinker:
 
     def move_faults_earlier(self) -> None:
         """Try to move each fault to an earlier injection point, in case the failure does not need exact timing."""
-        for number, fault in enumerate(self._case.hits):
+        for number, fault in enumerate(self._case.planned_faults):
             if fault.position is Position.BEFORE and fault.step > 1:
                 moved = replace(fault, step=fault.step - 1)
             elif fault.position in (Position.DURING, Position.TOLERANCE):
                 moved = replace(fault, position=Position.BEFORE, tolerance=0)
-            elif fault.position is Position.ELECTED and fault.step > self._case.hits[0].step:
-                moved = replace(fault, step=self._case.hits[0].step)
+            elif fault.position is Position.ELECTED and fault.step > self._case.planned_faults[0].step:
+                moved = replace(fault, step=self._case.planned_faults[0].step)
             else:
                 continue
-            planned = self._case.hits
-            self._still_fails(replace(self._case, hits=(*planned[:number], moved, *planned[number + 1 :])))
+            planned = self._case.planned_faults
+            self._still_fails(replace(self._case, planned_faults=(*planned[:number], moved, *planned[number + 1 :])))
 
     def drop_partial_healing(self) -> None:
         """Try to reproduce the failure with all nodes healed at the end, instead of leaving some broken."""
@@ -170,7 +170,7 @@ class _Shrinker:
         """Remove spare nodes, then members. A lab that is modeled on a user's cluster is left unchanged."""
         if self._case.spec.nodes:
             return
-        needed = {self._case.wanted.node, self._case.wanted.spare, *single_run.affected_nodes(self._case)}
+        needed = {self._case.request.node, self._case.request.spare, *single_run.affected_nodes(self._case)}
         while self._case.spec.spares and self._case.spec.node_names()[-1] not in needed:
             if not self._still_fails(
                 replace(self._case, spec=replace(self._case.spec, spares=self._case.spec.spares - 1))

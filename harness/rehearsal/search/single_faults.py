@@ -78,7 +78,7 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
     """
     with closing(open_lab(case)) as lab:
         log = ToleranceLog(lab)
-        plan = build_plan(case.wanted, lab.view(), lab.files)
+        plan = build_plan(case.request, lab.view(), lab.files)
         points: list[InjectionPoint] = []
 
         def watch(progress: Progress) -> None:
@@ -94,7 +94,9 @@ def find_injection_points(case: Case) -> list[InjectionPoint]:
             if progress.kind == "done" and progress.number == progress.total:
                 points.append(_create_point(progress.number, title, Position.AFTER, lab.view(), plan))
 
-        lab.client().start(sparing=True)  # Run a client as a rehearsal does, so that event timing is the same.
+        lab.client().start(
+            skips_idle_writes=True
+        )  # Run a client as a rehearsal does, so that event timing is the same.
         try:
             Runner(log, plan, watch=watch, pace=Pace(case.pace)).run()
         # Ctrl-C must end the rehearsal, instead of letting it continue with an incomplete list of points.
@@ -130,8 +132,8 @@ def _sort_key(case: Case) -> bytes:
     """
     faults = [
         f"Hit(step={fault.step}, position=<Position.{fault.position.value.upper()}: '{fault.position.value}'>, "
-        f"trouble='{fault.trouble}', node='{fault.node}')"
-        for fault in case.hits
+        f"trouble='{fault.fault_name}', node='{fault.node}')"
+        for fault in case.planned_faults
     ]
     listed = f"{faults[0]}," if len(faults) == 1 else ", ".join(faults)
     return hashlib.sha256(f"({case.seed}, ({listed}))".encode()).digest()
@@ -139,12 +141,16 @@ def _sort_key(case: Case) -> bytes:
 
 def single_faults(case: Case, injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[Case]:
     """Return one variant of ``case`` per combination of fault type (``faults``), injection point and target node."""
-    return [replace(case, hits=(planned_fault,)) for planned_fault in list_single_faults(injection_points, faults)]
+    return [
+        replace(case, planned_faults=(planned_fault,)) for planned_fault in list_single_faults(injection_points, faults)
+    ]
 
 
 def misconfigure_new_node(case: Case, faults: Sequence[NamedFault]) -> list[Case]:
     """Return one variant of ``case`` for each of ``faults``, which the new node has before the first step."""
-    return [replace(case, hits=(PlannedFault(1, Position.BEFORE, fault.name, case.new_node),)) for fault in faults]
+    return [
+        replace(case, planned_faults=(PlannedFault(1, Position.BEFORE, fault.name, case.new_node),)) for fault in faults
+    ]
 
 
 def list_single_faults(injection_points: Sequence[InjectionPoint], faults: Sequence[NamedFault]) -> list[PlannedFault]:
@@ -153,6 +159,6 @@ def list_single_faults(injection_points: Sequence[InjectionPoint], faults: Seque
         for fault in faults:
             if fault in COMMAND_FAULTS and not point.is_before_command:
                 continue
-            nodes = [""] if fault.hands is not None else [node for node, _ in point.nodes]
+            nodes = [""] if fault.operator_fault is not None else [node for node, _ in point.nodes]
             planned += [PlannedFault(point.step, point.position, fault.name, node, point.tolerance) for node in nodes]
     return planned

@@ -122,7 +122,7 @@ def format_spare_commands(plan: Plan, view: ClusterView, export: str) -> tuple[s
 
 def _format_spare_command(plan: Plan, export: str) -> str:
     request = PlanRequest.from_plan(plan)
-    request = replace(request, node=request.spare, spare="SPARE", mend=False, at_once=0)
+    request = replace(request, node=request.spare, spare="SPARE", reconcile=False, at_once=0)
     return f"ovnswap plan {clean(request.quoted_arguments)} cluster.txt -f {export}"
 
 
@@ -173,7 +173,7 @@ def _format_reverse_arguments(plan: Plan) -> str:
         reverse = replace(request, node=request.spare, spare=request.node)
     else:
         reverse = replace(request, verb=PlanVerb.REMOVE if request.verb == PlanVerb.ADD else PlanVerb.ADD)
-    reverse = replace(reverse, procedure=ProcedureName.GUARDED, from_kubernetes=False, mend=False, at_once=0)
+    reverse = replace(reverse, procedure=ProcedureName.GUARDED, from_kubernetes=False, reconcile=False, at_once=0)
     return clean(reverse.quoted_arguments)
 
 

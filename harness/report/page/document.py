@@ -192,10 +192,14 @@ def _build_panel(shown: DisplayedRecording) -> Panel:
         marks = list(group)
         if are_steps and len(marks) > 2:
             event_log.append(
-                (format_signed_clock(at), marks[0].kind.value, clean(f"{marks[0].words} ... {marks[-1].words}"))
+                (
+                    format_signed_clock(at),
+                    marks[0].kind.value,
+                    clean(f"{marks[0].description} ... {marks[-1].description}"),
+                )
             )
         else:
-            event_log += [(format_signed_clock(at), mark.kind.value, clean(mark.words)) for mark in marks]
+            event_log += [(format_signed_clock(at), mark.kind.value, clean(mark.description)) for mark in marks]
     members, leaders, stalls = (list[tuple[str, ...]]() for _ in range(3))
     for database in DATABASES:
         lanes = [lane for lane in recording.server_timelines if lane.database is database]
@@ -232,5 +236,7 @@ def _load_template() -> jinja2.Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters.update(clock=format_signed_clock, said=format_violation, split_commands=_COMMAND_IN_TEXT.split)
+    environment.filters.update(
+        clock=format_signed_clock, format_violation=format_violation, split_commands=_COMMAND_IN_TEXT.split
+    )
     return environment.get_template("page.html.j2")

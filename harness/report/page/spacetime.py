@@ -51,7 +51,7 @@ def _draw_diagram(run: Recording, database: Database, messages: list[RecordedMes
             parts.append(_draw_arrow(row, column, y))
         else:
             rule = line(LEFT_MARGIN, y, width, y, f"across {row.kind.value}")
-            parts.append(group(rule, text(LEFT_MARGIN + 6, y - 3, row.words, f"words {row.kind.value}")))
+            parts.append(group(rule, text(LEFT_MARGIN + 6, y - 3, row.description, f"words {row.kind.value}")))
     description = f"Raft messages between the {database} servers from {messages[0].at:.1f} s to {messages[-1].at:.1f} s"
     return svg_root("spacetime", description, width, height, *parts, style=f"width:{width:.0f}px")
 
@@ -73,7 +73,7 @@ def _draw_arrow(message: RecordedMessage, column: dict[str, float], y: float) ->
     label = text(
         middle,
         y - 4,
-        message.words + (" (not delivered)" if message.is_link_down else ""),
+        message.description + (" (not delivered)" if message.is_link_down else ""),
         "words",
         text_anchor="middle",
     )

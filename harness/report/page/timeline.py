@@ -56,12 +56,12 @@ class _Chart:
             if width > CHARACTER_WIDTH * len(str(step.number)) + 4:
                 bars.append(text(left + width / 2, self._y + 12, str(step.number), "on", text_anchor="middle"))
         self._add_row("steps", *bars)
-        kinds = {MarkKind.FAULT: "fault", MarkKind.HANDS: "hands", MarkKind.BAD: "bad"}
+        kinds = {MarkKind.FAULT: "fault", MarkKind.OPERATOR: "hands", MarkKind.BAD: "bad"}
         flags = []
         for mark in self._run.marks:
             if mark.kind in kinds:
                 at = self._x(mark.at)
-                title = element("title", f"{format_signed_clock(mark.at)} {mark.words}")
+                title = element("title", f"{format_signed_clock(mark.at)} {mark.description}")
                 points = f"{at - 5:.1f},{self._y} {at + 5:.1f},{self._y} {at:.1f},{self._y + 11}"
                 flags.append(element("polygon", title, points=points, class_=kinds[mark.kind]))
         if flags:

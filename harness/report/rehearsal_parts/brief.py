@@ -85,5 +85,5 @@ def describe_cause(run: RunSummary) -> str:
 
 def format_first_failure(number: int, run: RunSummary) -> str:
     """Return the progress line that announces the first failure, which is in run ``number``."""
-    faults = ", ".join(map(str, run.case.hits)) or "no fault"
+    faults = ", ".join(map(str, run.case.planned_faults)) or "no fault"
     return clean(f"first failure: run {number} ({faults}): {run.verdict.value}: {run.reasons[0]}")

@@ -62,7 +62,7 @@ class ComparisonReport:
 
 
 def describe_case(case: Case) -> str:
-    return " and ".join(map(str, case.hits)) or "no faults"
+    return " and ".join(map(str, case.planned_faults)) or "no faults"
 
 
 def describe_result(comparison: Comparison) -> str:
@@ -92,7 +92,7 @@ def comparison_lines(report: ComparisonReport, *, details: bool) -> list[str]:
 def _case_lines(comparison: Comparison, report: ComparisonReport, *, details: bool) -> list[str]:
     lines = [
         f"step {fault.step}: {clean(title)}"
-        for fault, title in zip(comparison.case.hits, comparison.step_titles, strict=True)
+        for fault, title in zip(comparison.case.planned_faults, comparison.step_titles, strict=True)
     ]
     lines += _table_lines(comparison, report.backend)
     if Aspect.PLAN in comparison.disagreements:
@@ -185,7 +185,7 @@ def comparison_data(report: ComparisonReport) -> dict[str, Any]:
 
 def _case_data(comparison: Comparison, report: ComparisonReport) -> dict[str, Any]:
     return {
-        "faults": list(map(str, comparison.case.hits)),
+        "faults": list(map(str, comparison.case.planned_faults)),
         "steps": list(comparison.step_titles),
         "predicted": _run_data(comparison.predicted, report),
         "actual": _run_data(comparison.actual, report) if comparison.actual is not None else None,

@@ -11,7 +11,7 @@ from harness.rehearsal.cell_results import WORST_FIRST, CellResults
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
 from harness.rehearsal.single_run import Verdict
 from harness.report.page.grid import Grid, GridCell, GridRow
-from harness.report.rehearsal_parts.results import OUTCOME_NAMES, describe_hit
+from harness.report.rehearsal_parts.results import OUTCOME_NAMES, describe_planned_fault
 from harness.report.rehearsal_text import replay_command
 from harness.report.wording import format_violation
 from harness.util.durations import format_seconds
@@ -39,7 +39,7 @@ _NOT_APPLICABLE = GridCell("not-applicable", "", "does not apply to the step")
 
 def build_grid(rehearsal: Rehearsal, steps: Sequence[Step], *, fails_without_faults: bool = False) -> Grid:
     """Return the grid for the plan ``steps``. Default fault types that were not selected appear as not tried."""
-    faults = [fault for name, fault in SELECTABLE_FAULTS.items() if name in FAULTS or name in rehearsal.troubles]
+    faults = [fault for name, fault in SELECTABLE_FAULTS.items() if name in FAULTS or name in rehearsal.fault_names]
     on_nodes = [fault for fault in faults if fault.faults]
     others = [fault for fault in faults if not fault.faults]
     rows = tuple(_build_row(rehearsal, number, step, on_nodes + others) for number, step in enumerate(steps, start=1))
@@ -88,7 +88,7 @@ def _build_row(rehearsal: Rehearsal, number: int, step: Step, faults: Sequence[N
 def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
     worst = results.worst
     result = OUTCOME_NAMES[worst.verdict]
-    details = [f"Fault: {describe_hit(hit)}" for hit in worst.case.hits]
+    details = [f"Fault: {describe_planned_fault(fault)}" for fault in worst.case.planned_faults]
     if worst.verdict is not Verdict.VOID:
         result += f", write stall {format_seconds(worst.stall)}"
         if worst.reason:

@@ -58,7 +58,7 @@ def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageS
         f"{source} Each worst case is the longest time in the runs below. It depends on how long the fault lasts, "
         f"and on the simulated operator, who waits {RETRY_DELAY:.0f} s before each retry."
     )
-    if "node-loss" in rehearsal.troubles:
+    if "node-loss" in rehearsal.fault_names:
         note += " The lab restores a lost node before the second attempt, so a real outage can last longer."
     if rehearsal.exposure is not None and rehearsal.exposure.is_permanent:
         note += " Fault tolerance does not return after this change, so that time is counted until each run ends."
@@ -79,17 +79,17 @@ def _worst_case_cells(worst: WorstValue | None) -> tuple[str, str]:
     """Return the worst value of a metric, and the faults of the run that had it."""
     if worst is None:
         return "not measured", "-"
-    faults = "; ".join(map(describe_hit, worst.case.hits))
+    faults = "; ".join(map(describe_planned_fault, worst.case.planned_faults))
     return format_seconds(worst.seconds), faults if faults and worst.seconds else "-"
 
 
-def describe_hit(hit: PlannedFault) -> str:
-    target = f" on {_ROLE_NAMES.get(hit.node, hit.node)}" if hit.node else ""
-    return clean(f"{hit.trouble}{target} at step {hit.step} ({describe_fault(hit.trouble)})")
+def describe_planned_fault(fault: PlannedFault) -> str:
+    target = f" on {_ROLE_NAMES.get(fault.node, fault.node)}" if fault.node else ""
+    return clean(f"{fault.fault_name}{target} at step {fault.step} ({describe_fault(fault.fault_name)})")
 
 
 def describe_fault(name: str) -> str:
-    return SELECTABLE_FAULTS[name].words if name in SELECTABLE_FAULTS else "no fault"
+    return SELECTABLE_FAULTS[name].description if name in SELECTABLE_FAULTS else "no fault"
 
 
 def _runs_table(rehearsal: Rehearsal) -> Table:

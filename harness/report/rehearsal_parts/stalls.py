@@ -34,7 +34,7 @@ class StallRow:
     @property
     def is_long(self) -> bool:
         """Whether the run had a fault, and stalled much longer than an idle cluster does with that fault."""
-        return bool(self.stall.case.hits) and _is_long(self.stall, self.idle)
+        return bool(self.stall.case.planned_faults) and _is_long(self.stall, self.idle)
 
 
 def _is_long(stall: Stall, idle: Stall | None) -> bool:
@@ -63,10 +63,10 @@ def format_stall(stall: Stall) -> str:
     return f"{stall.seconds:,.0f} s"
 
 
-def describe_step(rehearsal: Rehearsal, hit: PlannedFault) -> str:
-    """Return the number of the step at which ``hit`` was injected, and its title if that is known."""
-    title = rehearsal.step_titles.get(hit.step)
-    return f"step {hit.step} ({clean(title)})" if title else f"step {hit.step}"
+def describe_step(rehearsal: Rehearsal, fault: PlannedFault) -> str:
+    """Return the number of the step at which ``fault`` was injected, and its title if that is known."""
+    title = rehearsal.step_titles.get(fault.step)
+    return f"step {fault.step} ({clean(title)})" if title else f"step {fault.step}"
 
 
 def describe_exempt_runs(rehearsal: Rehearsal) -> str:
@@ -81,7 +81,7 @@ def describe_exempt_runs(rehearsal: Rehearsal) -> str:
 
 def name_faults(stall: Stall) -> str:
     """Return the names of the faults that caused ``stall``."""
-    return " + ".join(hit.trouble for hit in stall.case.hits)
+    return " + ".join(fault.fault_name for fault in stall.case.planned_faults)
 
 
 def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator[str]:
@@ -97,12 +97,13 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
     for row in rows:
         suffix = f" (idle cluster, worst member: {format_stall(row.idle)})" if row.idle is not None else ""
         yield f"  {format_stall(row.stall):>{width}}  {row.condition}{suffix}"
-        for hit in row.stall.case.hits:
-            fault = f"{hit.trouble} at {describe_step(rehearsal, hit)}: {catalogue.get_fault(hit.trouble).words}"
+        for planned_fault in row.stall.case.planned_faults:
+            description = catalogue.get_fault(planned_fault.fault_name).description
+            fault = f"{planned_fault.fault_name} at {describe_step(rehearsal, planned_fault)}: {description}"
             yield from textwrap.wrap(fault, WIDTH, initial_indent=indent, subsequent_indent=indent)
         if row.stall.needs_rerun and not row.stall.needs_repair:
             yield f"{indent}{ENDED_BY_RERUN}"
-        if row.stall.case.hits:
+        if row.stall.case.planned_faults:
             yield f"{indent}replay: {replay(row.stall.case)}"
 
 
@@ -121,7 +122,7 @@ def stall_data(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> dict[str,
     def serialize(stall: Stall, idle: Stall | None = None) -> dict[str, Any]:
         return {
             **_serialize_length(stall),
-            "faults": [str(hit) for hit in stall.case.hits],
+            "faults": [str(fault) for fault in stall.case.planned_faults],
             "needsRerun": stall.needs_rerun,
             "isLong": _is_long(stall, idle),
             "replay": replay(stall.case),

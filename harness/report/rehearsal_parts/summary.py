@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.rehearsal.campaign import Rehearsal
 from harness.report.page import Table
 from harness.report.page.document import PageSection
-from harness.report.rehearsal_parts.results import describe_fault, describe_hit
+from harness.report.rehearsal_parts.results import describe_fault, describe_planned_fault
 from harness.report.rehearsal_parts.stalls import (
     ENDED_BY_RERUN,
     STALL_EFFECT,
@@ -42,7 +42,7 @@ def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
     commands = tuple(
         (f"Replay command for {name_faults(row.stall)}", stall_replay_command(rehearsal, row.stall.case))
         for row in rows
-        if row.stall.case.hits
+        if row.stall.case.planned_faults
     )
     return PageSection("How long new pods may wait for a network", tables=(table,), commands=commands)
 
@@ -54,9 +54,9 @@ def _format_cells(rehearsal: Rehearsal, row: StallRow) -> tuple[str, ...]:
     elif row.stall.needs_rerun:
         wait += f" ({ENDED_BY_RERUN})"
     idle = "-" if row.idle is None else format_stall(row.idle)
-    hits = row.stall.case.hits
-    faults = "; ".join(map(describe_hit, hits))
-    steps = "; ".join(describe_step(rehearsal, hit) for hit in hits)
+    planned_faults = row.stall.case.planned_faults
+    faults = "; ".join(map(describe_planned_fault, planned_faults))
+    steps = "; ".join(describe_step(rehearsal, fault) for fault in planned_faults)
     return row.condition, wait, idle, faults or "-", steps or "-"
 
 

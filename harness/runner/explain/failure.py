@@ -63,7 +63,7 @@ class FailureExplainer:
         self._departing = observer.monitor.context.leaves
         self._joining = observer.monitor.context.comes
         self._names_step_classes = names_step_classes
-        self._checker_actions = [action for action in observer.lab.told() if action.at >= self._trace.started]
+        self._checker_actions = [action for action in observer.lab.list_events() if action.at >= self._trace.started]
         self._known_issues = find_known_issues(observer)
 
     def explain(self, violations: Sequence[Violation], end_problems: Sequence[Reason]) -> Explanation:

@@ -116,7 +116,7 @@ def find_known_issues(observer: Observer) -> KnownIssues:
     if view is None or trace is None or Capability.FAULTS not in observer.lab.capabilities:
         return KnownIssues()
     samples = monitor.get_property(WorstMargin).samples
-    actions = [action for action in observer.lab.told() if action.at >= trace.started]
+    actions = [action for action in observer.lab.list_events() if action.at >= trace.started]
     had_lone_leader = trace.had_lone_leader or any(
         anomaly is RaftAnomaly.LONE_LEADER for _, anomaly in monitor.anomalies.found
     )

@@ -27,7 +27,7 @@ def environment(tmp_path, monkeypatch) -> CliEnvironment:
 
 def write_rows(environment: CliEnvironment) -> set[str]:
     client = environment.lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     environment.lab.sleep(60.0)
     return set(client.stop().acknowledged(NB))
 

@@ -27,7 +27,7 @@ YES = ("--yes", "--no-write-probe")
 def environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> CliEnvironment:
     environment = CliEnvironment(SPEC, 1, tmp_path, monkeypatch)
     client = environment.lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     environment.lab.sleep(30.0)
     client.stop()
     assert left_files(environment, FORMER, random.Random(1))
@@ -52,7 +52,7 @@ def test_advice_keeps_rows_of_single_member_if_listed_files_are_outdated(environ
     lab = environment.lab
     assert environment.run_cli("apply", "remove", SECOND, "--accept-stall", *YES).code == 0
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30.0)
     client.stop()
     rows = {database: lab.rows(database, FIRST) for database in DATABASES}

@@ -29,7 +29,7 @@ def test_advice_restores_health_and_keeps_all_rows_after_killed_repair(
     first, _, third, *_ = spec.node_names()
     environment, outcome = CliEnvironment(spec, 1, tmp_path, monkeypatch), RunOutcome(step, fault)
     lab, client = environment.lab, environment.lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30.0)
     written = client.stop()
     FAULT_INJECTORS[fault](environment, first, None)

@@ -28,7 +28,7 @@ def test_pasted_plan_is_refused_until_files_show_that_node_lacks_only_copy(
     environment = CliEnvironment(SPEC, 1, tmp_path, monkeypatch)
     lab = environment.lab
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30.0)
     client.stop()
     if has_only_copy:

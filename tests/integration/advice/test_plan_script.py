@@ -77,7 +77,7 @@ def test_script_produces_planned_membership(verb: str, members: int, minor: int,
 def test_script_records_its_progress_in_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The cluster already has a run record. The script is interrupted at the prompt before the kicks, then resumed."""
     lab = cluster()
-    lab.notes.append(run_record.dump([RunRecord("1", "add", "old", state="done", said="a } b")]))
+    lab.notes.append(run_record.dump([RunRecord("1", "add", "old", state="done", stop_reason="a } b")]))
     (tmp_path / "plan.sh").write_text(script_for(lab, "remove"))
     with Terminal(lab, tmp_path) as terminal:
         assert terminal.run(["sh", "plan.sh"], go=2) == 130
@@ -116,7 +116,8 @@ def test_script_updates_ovs_ovn_on_all_live_nodes_with_chart_v2(tmp_path: Path) 
 def test_script_stops_if_rollout_is_paused_too_late(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """If each kubectl call takes 14 seconds, the next pod is deleted before ``rollout pause`` takes effect.
 
-    The rollout of the first pod is held, so it cannot overrun. The script stops at the second pod.
+    ``minReadySeconds`` delays the rollout after the first pod, so it cannot overrun. The script stops at the second
+    pod.
     """
     monkeypatch.setattr(terminal, "TAKES", 14.0)
     lab = cluster(members=5)

@@ -43,7 +43,7 @@ def test_first_route_replaces_node_although_platform_restores_label(
     environment = CliEnvironment(PLATFORMS[platform], 1, tmp_path, monkeypatch)
     lab, restorations = environment.lab, []
     lab.label_node(D, *lab.spec.label)
-    lab.client().start(sparing=True)
+    lab.client().start(skips_idle_writes=True)
     watch, steps = Watch(lab), [""]
     monkeypatch.setattr(Lock, "current_step", property(lambda _: steps[-1], lambda _, step: steps.append(step)))
 

@@ -18,7 +18,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
 from tests.support.released_files import RELEASED_DIR
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 from tests.support.truth.conditions import CONDITIONS
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
@@ -64,13 +64,13 @@ def test_printed_restart_of_controller_does_not_wait_for_pod_on_dead_node() -> N
 def test_following_advice_fixes_node_whose_disk_reverts_to_state_before_recovery(fault: str, names: str) -> None:
     wiped = tuple(("wipe", f"kube-ovn-control-plane{number}") for number in (2, 3))
     spec = ClusterSpec(spares=0, begin=wiped, versions=V1_13_OVS_3_1)
-    case = hit(Case(PlanRequest("guarded", "recover", ""), spec), fault)
+    case = with_fault(Case(PlanRequest("guarded", "recover", ""), spec), fault)
     tape = case.tape()
     with closing(open_lab(case, tape=tape)) as lab:
         RehearsalRun(case, lab, tape).execute()
         if names == "second-cluster":
             # The container is in a crash loop, and its servers report their cluster ID only while it runs.
-            node = case.hits[0].node
+            node = case.planned_faults[0].node
             lab.wait(lambda: all(lab.status(db, node).status for db in DATABASES), 600.0, "the old servers to start")
         operator = RemediationOperator(lab)
         operator.work()
@@ -84,7 +84,9 @@ def test_removal_completes_after_old_node_is_restarted_as_advised(labelled: bool
     old_node = "kube-ovn-control-plane2"
     saved = load((RELEASED_DIR / "c5d3f6db/remove.json").read_text())  # This plan unlabels before the first restart.
     request = PlanRequest("guarded", "remove", old_node, saved=saved)
-    case = hit(Case(request, ClusterSpec(spares=0, versions=V1_13_OVS_3_1)), f"roll pod 1:during:crash@{old_node}")
+    case = with_fault(
+        Case(request, ClusterSpec(spares=0, versions=V1_13_OVS_3_1)), f"roll pod 1:during:crash@{old_node}"
+    )
     tape = case.tape()
     with closing(Lab(case.spec, tape)) as lab:
         RehearsalRun(case, lab, tape).execute()

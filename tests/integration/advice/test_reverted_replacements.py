@@ -27,7 +27,7 @@ def test_advice_restores_replacements_if_old_node_rejoined_one_database(
     spec = ClusterSpec(members=3, spares=2, versions=versions, version_compatibility=state["version_compatibility"])
     site = create_simulated_site(spec, state["schedule"], tmp_path, monkeypatch)
     cluster, installed = site.cluster, site.cluster.view()
-    cluster.client().start(sparing=True)
+    cluster.client().start(skips_idle_writes=True)
     site.apply("replace", A, "--with", D)
     site.apply("replace", B, "--with", E)
     members = [node.name for node in cluster.view().labelled()]

@@ -114,7 +114,7 @@ def test_rollout_without_hold_replaces_more_pods(lab, monkeypatch, tmp_path):
     assert [len(pods) for pods in deleted] == [3]
 
 
-def leave_held(lab):
+def leave_rollout_delayed(lab):
     """Leave the rollout as a run does that is killed right after it has resumed it."""
     with rollout_hold.request_hold():
         lab.resume(CENTRAL)
@@ -124,9 +124,9 @@ def leave_held(lab):
 @pytest.mark.parametrize("route", ROUTES)
 @pytest.mark.parametrize("verb", ["replace", "remove"])
 @pytest.mark.parametrize("is_paused_manually", [False, True])
-def test_new_plan_finishes_held_rollout_and_restores_settings(lab, tmp_path, route, verb, is_paused_manually):
+def test_new_plan_finishes_delayed_rollout_and_restores_settings(lab, tmp_path, route, verb, is_paused_manually):
     run_until_roll(lab, verb)
-    leave_held(lab)
+    leave_rollout_delayed(lab)
     if is_paused_manually:
         lab.kube.store.patch("Deployment", "kube-system", CENTRAL, {"spec": {"paused": True}})
     view = lab.view()
@@ -144,7 +144,7 @@ def test_plan_and_its_continuation_never_race_with_recount(verb, rollout):
     tape = Tape(seed=11)
     with closing(Lab(ClusterSpec(members=3, spares=1, versions=VERSIONS), tape)) as lab:
         run_until_roll(lab, verb, rollout)
-        leave_held(lab)
+        leave_rollout_delayed(lab)
         Runner(lab, PLANNERS[verb](lab.view())).run()
     assert "kube: deployment sees spec" in tape.names
     assert "kube: deployment races with recount" not in tape.names
@@ -152,14 +152,14 @@ def test_plan_and_its_continuation_never_race_with_recount(verb, rollout):
 
 def test_script_continues_at_step_in_which_it_was_killed(lab, tmp_path):
     plan, view, number = run_until_roll(lab, "replace")
-    leave_held(lab)
+    leave_rollout_delayed(lab)
     assert run_script(Task(lab, plan, view, range(number, len(plan.steps) + 1), 3600.0, tmp_path))
     assert_finished(lab, "replace")
 
 
-def test_rollback_finishes_held_rollout(lab):
+def test_rollback_finishes_delayed_rollout(lab):
     run_until_roll(lab, "add")
-    leave_held(lab)
+    leave_rollout_delayed(lab)
     Runner(lab, guarded.remove(lab.view(), D)).run()
     spec = read_deployment(lab)["spec"]
     assert {key: spec[key] for key in OWN_SETTINGS} == OWN_SETTINGS

@@ -230,7 +230,7 @@ def test_runbook_replaces_leader_without_long_stall(seed: int, tmp_path: Path) -
     view = lab.view()
     plan = build_plan(PlanRequest("guarded", "replace", A, D), view, lab.files)
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     assert run_runbook(Task(lab, plan, view, range(1, len(plan.steps) + 1), FINISH_TIMEOUT, tmp_path))
     # Repeated transfers can make ovn-northd back off for longer, which depends only on who wins the elections.
     history = client.stop().without_backoff()

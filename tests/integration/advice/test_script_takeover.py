@@ -107,7 +107,7 @@ def test_script_stops_after_rollback(lab: Lab, tmp_path: Path, monkeypatch: pyte
 
 
 def add_record(lab: Lab, command: str) -> None:
-    other = RunRecord("other", "repair", A, command=command, state=run_record.DONE, said='{"state":"aborted"}')
+    other = RunRecord("other", "repair", A, command=command, state=run_record.DONE, stop_reason='{"state":"aborted"}')
     lab.notes.append(run_record.dump([*run_record.load(lab.notes[-1]), other]))
 
 

@@ -24,13 +24,18 @@ SEEDS = range(71, 111)
 """Schedules that include some in which an old pod keeps ovn-northd's lock while the new member leads nb."""
 
 
-def run_seeds(text: str, way: str):
-    return (run_script(EXAMPLE, SPEC, seed=seed, arguments=[NEW_NODE], data=text.encode(), way=way) for seed in SEEDS)
+def run_seeds(text: str, execution_method: str):
+    return (
+        run_script(
+            EXAMPLE, SPEC, seed=seed, arguments=[NEW_NODE], data=text.encode(), execution_method=execution_method
+        )
+        for seed in SEEDS
+    )
 
 
-@pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
-def test_example_passes_if_new_member_wins_election(way: str) -> None:
-    for run in run_seeds(EXAMPLE.read_text(), way):
+@pytest.mark.parametrize("execution_method", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
+def test_example_passes_if_new_member_wins_election(execution_method: str) -> None:
+    for run in run_seeds(EXAMPLE.read_text(), execution_method):
         assert (run.code, run.verdict[1], run.refused) == (0, (), ()), run.output
         if any("transfer-leadership" in call.typed for call in run.calls):
             return

@@ -35,7 +35,7 @@ def set_clients(*nodes: str) -> str:
 
 def run(tmp_path: Path, *lines: str) -> ScriptRun:
     (path := tmp_path / "job.sh").write_text("\n".join([*lines, ""]))
-    return run_script(path, SPEC, way=INTERPRETED)
+    return run_script(path, SPEC, execution_method=INTERPRETED)
 
 
 HARMFUL_SCRIPTS = {
@@ -95,7 +95,7 @@ def test_fix_for_deleted_database_is_given_only_if_run_shows_deletion(tmp_path: 
     first = [f"{K} rollout pause deploy/ovn-central", set_list] if sets_list_first else []
     (path := tmp_path / "job.sh").write_text("\n".join([*first, KICK_NB, "sleep 30", ""]))
     spec = replace(SPEC, versions=replace(SPEC.versions, kube_ovn="v1.15.9"))
-    result = run_script(path, spec, way=INTERPRETED)
+    result = run_script(path, spec, execution_method=INTERPRETED)
     assert explain_script_failure(result).fix == remedies.UPDATE_LIST_BEFORE_KICK.text
     others = tuple(action for action in result.container_actions if "deletes" not in action.description)
     assert 0 < len(others) < len(result.container_actions)

@@ -102,7 +102,7 @@ def test_rehearse_injects_faults_in_sandbox_if_bash_differs() -> None:
 )
 def test_check_selects_sandbox_for_difference(commands: list[str]) -> None:
     script, _, check = write_script(*commands).run_checked(CASE, never)
-    assert (check.outcome, script.way) == (BashOutcome.DIFFERENT, SANDBOX)
+    assert (check.outcome, script.execution_method) == (BashOutcome.DIFFERENT, SANDBOX)
 
 
 @needs_sandbox
@@ -119,7 +119,7 @@ def test_check_ignores_polls_retries_timestamps_temporary_paths_and_new_pod_name
     )
     _, first, check = script.run_checked(CASE, never)
     assert (check.outcome, check.detail) == (BashOutcome.SAME, "")
-    assert (first.code, first.way) == (0, INTERPRETED)
+    assert (first.code, first.execution_method) == (0, INTERPRETED)
 
 
 @needs_sandbox
@@ -159,14 +159,14 @@ def test_gate_reports_missing_check_without_sandbox(monkeypatch: pytest.MonkeyPa
 def test_check_does_not_pass_if_sandbox_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bash_comparison, "MAX_CHECK_SECONDS", 0.0)
     script, first, check = write_script(f"{ANNOTATE} checked=yes").run_checked(CASE, never)
-    assert (check.outcome, script.way, first.code) == (BashOutcome.NOT_CHECKED, "", 0)
+    assert (check.outcome, script.execution_method, first.code) == (BashOutcome.NOT_CHECKED, "", 0)
 
 
 @needs_sandbox
 def test_check_does_not_select_sandbox_that_lacks_program() -> None:
     script = write_script("set -e", f"if {IS_BASH}; then program-of-ours; fi", f"{ANNOTATE} checked=yes")
     script, _, check = script.run_checked(CASE, never)
-    assert (check.outcome, script.way) == (BashOutcome.NOT_CHECKED, "")
+    assert (check.outcome, script.execution_method) == (BashOutcome.NOT_CHECKED, "")
     assert "program-of-ours" in check.detail
 
 

@@ -88,16 +88,19 @@ FILE_NAMES = {PYTHON[:12]: "roll.py", PLAYBOOK[:12]: "roll.yml"}
 @pytest.fixture(scope="module")
 def compare(tmp_path_factory):
     @cache
-    def run(text: str, way: str) -> tuple[ScriptRun, Path]:
+    def run(text: str, execution_method: str) -> tuple[ScriptRun, Path]:
         path = tmp_path_factory.mktemp("version") / FILE_NAMES.get(text[:12], "roll.sh")
         path.write_text(text)
-        result = run_script(path, SPEC, way=way)
+        result = run_script(path, SPEC, execution_method=execution_method)
         assert result.code == 0, result.output
         return result, path
 
-    def compare_edit(old: str, new: str, text: str = SCRIPT, way: str = "") -> StepChanges:
+    def compare_edit(old: str, new: str, text: str = SCRIPT, execution_method: str = "") -> StepChanges:
         assert old in text
-        (old_run, old_path), (new_run, new_path) = run(text, way), run(text.replace(old, new), way)
+        (old_run, old_path), (new_run, new_path) = (
+            run(text, execution_method),
+            run(text.replace(old, new), execution_method),
+        )
         return compare_commands(old_run, new_run, old_path, new_path)
 
     return compare_edit
@@ -143,12 +146,12 @@ def test_kicks_may_be_swapped_but_each_needs_its_wait(compare):
 @pytest.mark.parametrize("name", ["shorter-sleep", "no-loop"])
 def test_lost_safeguard_is_error_in_sandbox(compare, name):
     old, new, line = HARMFUL[name]
-    assert_lost(compare(old, new, way=SANDBOX), line)
+    assert_lost(compare(old, new, execution_method=SANDBOX), line)
 
 
 @pytest.mark.needs_system
 def test_number_of_polls_is_not_difference_in_sandbox(compare):
-    assert compare(*UNLISTED["more-polls"], way=SANDBOX) == StepChanges()
+    assert compare(*UNLISTED["more-polls"], execution_method=SANDBOX) == StepChanges()
 
 
 @pytest.mark.needs_system

@@ -62,7 +62,7 @@ def test_lint_is_inconclusive_if_stop_has_other_condition(tmp_path: Path, body: 
 def test_reboot_removes_request_and_changes_boot_id(tmp_path: Path) -> None:
     show = f"ssh {NODES[2]} 'cat /proc/sys/kernel/random/boot_id; test -f /run/reboot-required; echo $?'\n"
     path = write(tmp_path, "job.sh", f"{show}{show}ssh {NODES[2]} reboot\nsleep 120\n{show}")
-    output = script_run.run_script(path, SPEC, way=script_run.INTERPRETED).output.split()
+    output = script_run.run_script(path, SPEC, execution_method=script_run.INTERPRETED).output.split()
     assert output[1::2] == ["0", "0", "1"]
     assert output[0] == output[2] != output[4]
 

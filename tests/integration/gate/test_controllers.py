@@ -323,7 +323,7 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
         cause = campaign.add_causes(
             Controller("manager", CONTROLLERS_DIR), ClusterSpec(versions=V1_13_OVS_3_1), [results], jobs, StopFlag()
         )[0].causing_request
-        assert cause == [entry for entry in results.calm.changes if entry.what == central][1], seed
+        assert cause == [entry for entry in results.fault_free.changes if entry.what == central][1], seed
 
 
 @needs_sandbox
@@ -445,7 +445,7 @@ for pause in (100, 1e6):
         ask("DELETE", f"{pods}/{pod['metadata']['name']}")
     time.sleep(pause)
 """
-    outages = [entry for entry in runs(text).reasons if entry.words.startswith("P2: sb ")]
+    outages = [entry for entry in runs(text).reasons if entry.description.startswith("P2: sb ")]
     assert [round((entry.at - outages[0].at) / 100) for entry in outages] == [0, 1]
     assert all(entry.seconds < 60 for entry in outages)
 
@@ -486,7 +486,7 @@ def test_outage_caused_by_node_event_is_not_attributed_to_controller() -> None:
     longer = ControllerFailure("unsafe", message.format("nb", "6:01", 300), "none", 300.0)
     other_database = ControllerFailure("unsafe", message.format("sb", "5:20", 20), "none", 20.0)
     results = EventResults("roll", EVENTS["roll"], make_run(lost), make_run(later, longer, other_database))
-    assert results.attributed_failures(results.calm) == [longer, other_database]
+    assert results.attributed_failures(results.fault_free) == [longer, other_database]
     assert results.attributed_failures(make_run(lost._replace(at=900.0))) == [lost._replace(at=900.0)], (
         "an outage at a different time is a different failure"
     )

@@ -51,10 +51,10 @@ def test_settled_lab_starts_without_delay():
         assert lab.now() == new.now()
 
 
-def run_with_lost_node(directory, text, lost, way=INTERPRETED, spec=SPEC, after=0):
+def run_with_lost_node(directory, text, lost, execution_method=INTERPRETED, spec=SPEC, after=0):
     (path := directory / "runbook.md").write_text(text)
     fault = PlannedFault(after, Position.AFTER if after else Position.BEFORE, "node-loss", lost)
-    return run_script(path, spec, [fault], way=way, node=NODES[2])
+    return run_script(path, spec, [fault], execution_method=execution_method, node=NODES[2])
 
 
 def format_kicks(spec):
@@ -63,39 +63,42 @@ def format_kicks(spec):
     return f"Kick the member.\n```\n{''.join(kicks)}```\n"
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("execution_method", METHODS)
 @pytest.mark.parametrize("has_check", [True, False])
-def test_operator_stops_restart_only_if_runbook_checks_members(tmp_path, way, has_check):
-    run = run_with_lost_node(tmp_path, CHECK * has_check + DELETE, NODES[2], way)
+def test_operator_stops_restart_only_if_runbook_checks_members(tmp_path, execution_method, has_check):
+    run = run_with_lost_node(tmp_path, CHECK * has_check + DELETE, NODES[2], execution_method)
     assert (bool(run.changes), bool(run.failures)) == (not has_check, not has_check)
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("execution_method", METHODS)
 @pytest.mark.parametrize(("lost", "kicks"), [(NODES[2], 2), (NODES[1], 0)])
-def test_operator_ignores_only_member_that_runbook_kicks(tmp_path, way, lost, kicks):
-    assert len(run_with_lost_node(tmp_path, CHECK + format_kicks(SPEC), lost, way).changes) == kicks
+def test_operator_ignores_only_member_that_runbook_kicks(tmp_path, execution_method, lost, kicks):
+    assert len(run_with_lost_node(tmp_path, CHECK + format_kicks(SPEC), lost, execution_method).changes) == kicks
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("execution_method", METHODS)
 @pytest.mark.parametrize(("status", "changes"), [(CHECK, 2), (STATUS, 3)], ids=["requested", "only shown"])
-def test_operator_checks_members_after_kick_if_requested(tmp_path, way, status, changes):
+def test_operator_checks_members_after_kick_if_requested(tmp_path, execution_method, status, changes):
     spec = replace(SPEC, members=5)
     text = f"{format_kicks(spec)}{status}```\n{RESTART_CLIENT}\n```\n"
-    assert len(run_with_lost_node(tmp_path, text, NODES[1], way, spec, after=2).changes) == changes
+    assert len(run_with_lost_node(tmp_path, text, NODES[1], execution_method, spec, after=2).changes) == changes
 
 
 @pytest.mark.parametrize(("condition", "changes"), [("Ready", 1), ("Ready=false", 0)])
 def test_operator_stops_without_fault_if_wait_times_out(tmp_path, condition, changes):
     wait = f"{K} wait pod -l app=ovn-central --for=condition={condition} --timeout=5s"
     (path := tmp_path / "runbook.md").write_text(f"```\n{wait}\n{RESTART_CLIENT}\n```\n")
-    assert len(run_script(path, SPEC, way=INTERPRETED, node=NODES[2]).changes) == changes
+    assert len(run_script(path, SPEC, execution_method=INTERPRETED, node=NODES[2]).changes) == changes
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("execution_method", METHODS)
 @pytest.mark.parametrize(("down", "changes"), [((), 1), ((NODES[2],), 0)])
-def test_operator_stops_at_check_if_member_was_down_from_start(tmp_path, way, down, changes):
+def test_operator_stops_at_check_if_member_was_down_from_start(tmp_path, execution_method, down, changes):
     (path := tmp_path / "runbook.md").write_text(CHECK + DELETE)
-    assert len(run_script(path, replace(SPEC, down=down), way=way, node=NODES[2]).changes) == changes
+    assert (
+        len(run_script(path, replace(SPEC, down=down), execution_method=execution_method, node=NODES[2]).changes)
+        == changes
+    )
 
 
 def test_check_before_stop_is_suggested_if_script_stopped_member(tmp_path):

@@ -105,7 +105,7 @@ KNOWN = replace(SPEC, has_tls=False)
 def test_run_lists_only_assumptions_that_apply(
     tmp_path: Path, spec: ClusterSpec, commands: str, stated: list[str]
 ) -> None:
-    run = run_script(write(tmp_path, f"{commands}\n{ROLLOUT}"), spec, way=INTERPRETED)
+    run = run_script(write(tmp_path, f"{commands}\n{ROLLOUT}"), spec, execution_method=INTERPRETED)
     assert (run.code, run.failures, run.refused) == (0, (), ()), run.output
     assert [assumption.abbreviation for assumption in run.helm_assumptions] == stated
 
@@ -152,14 +152,16 @@ def test_upgrade_and_rollback_set_version_compatibility(
     tmp_path: Path, release: str, commands: str, value: str
 ) -> None:
     query = f"{KUBECTL} get deploy ovn-central -o json | grep -A1 '\"OVN_VERSION_COMPATIBILITY\"'"
-    run = run_script(write(tmp_path, f"{commands}\n{query}"), on_release(UPGRADED, release), way=INTERPRETED)
+    run = run_script(
+        write(tmp_path, f"{commands}\n{query}"), on_release(UPGRADED, release), execution_method=INTERPRETED
+    )
     assert (run.code, run.refused) == (0, ()), run.output
     assert re.findall(r'"value": "(.+)"', run.output) == ([value] if value else [])
 
 
 def test_upgrade_changes_list_and_variable_in_one_rollout(tmp_path: Path) -> None:
     query = f"{KUBECTL} get replicaset -l app=ovn-central -o name"
-    run = run_script(write(tmp_path, f"{upgrade(C, B, A)}\n{ROLLOUT}\n{query}"), UPGRADED, way=INTERPRETED)
+    run = run_script(write(tmp_path, f"{upgrade(C, B, A)}\n{ROLLOUT}\n{query}"), UPGRADED, execution_method=INTERPRETED)
     assert run.output.count("replicaset.apps/ovn-central-") == 2, run.output
 
 

@@ -32,7 +32,7 @@ ADD = (
     f"ssh {NODES[3]} rm -rf /etc/origin/ovn\nkubectl label node {NODES[3]} kube-ovn/role=master\n{HELM} --reuse-values"
 )
 FILES = {"all.yaml": ALL, "one.yaml": ONE, "tls.yaml": f"{ALL}networking: {{ENABLE_SSL: true}}\n"}
-WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=(in_a_sandbox, needs_kubectl))]
+EXECUTION_METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=(in_a_sandbox, needs_kubectl))]
 
 
 def write(directory: Path, text: str, name: str = "change.sh", files: Mapping[str, str] = FILES) -> str:
@@ -146,13 +146,13 @@ def test_runbook_with_helm_rollback_section_does_not_pass(tmp_path: Path, rollba
 
 
 @pytest.mark.parametrize("prefix", ["", f"ssh {NODES[0]} "])
-@pytest.mark.parametrize("way", WAYS)
-def test_timeout_rolls_back_in_cluster_namespace(tmp_path: Path, way: str, prefix: str) -> None:
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_timeout_rolls_back_in_cluster_namespace(tmp_path: Path, execution_method: str, prefix: str) -> None:
     upgrade = REORDER.replace("kube-system", "net")
     upgrade = f'{prefix}"{upgrade} --atomic --timeout 5s"' if prefix else f"{upgrade} --atomic --timeout 5s"
     query = "kubectl -n net get deploy ovn-central -o json | grep -A1 '\"NODE_IPS\"'"
     path = Path(write(tmp_path, f'{upgrade} || echo "code $?"\n{query}'))
-    run = run_script(path, replace(SPEC, namespace="net"), way=way)
+    run = run_script(path, replace(SPEC, namespace="net"), execution_method=execution_method)
     assert (run.code, run.refused) == (0, ()), run.output
     assert "code 1" in run.output
     assert ",".join(ADDRESSES[:3]) in run.output
@@ -160,7 +160,9 @@ def test_timeout_rolls_back_in_cluster_namespace(tmp_path: Path, way: str, prefi
 
 def test_wait_ends_if_deadline_is_between_clock_ticks(tmp_path: Path) -> None:
     """The simulator's clock counts microseconds, so it cannot advance by the last part of this timeout."""
-    run = run_script(Path(write(tmp_path, f"{REORDER} --wait --timeout 3.0000001s")), SPEC, way=INTERPRETED)
+    run = run_script(
+        Path(write(tmp_path, f"{REORDER} --wait --timeout 3.0000001s")), SPEC, execution_method=INTERPRETED
+    )
     assert run.code == 1
     assert "context deadline exceeded" in run.output
 

@@ -28,7 +28,7 @@ FILES = {
     "moved.yaml": b"OVN_DIR: /srv/ovn\n",
     "windows.yaml": f"MASTER_NODES: {FIRST}\n".encode("utf-16"),
 }
-WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=(in_a_sandbox, needs_kubectl))]
+EXECUTION_METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=(in_a_sandbox, needs_kubectl))]
 
 
 def write_procedure(directory: Path, name: str, commands: str, introduction: str = "") -> Path:
@@ -82,9 +82,9 @@ def test_pass_states_assumption_about_stored_values(tmp_path: Path, options: str
     assert (STORED_VALUES_ASSUMPTION in result.stdout) is is_stated
 
 
-def list_members(path: Path, way: str) -> str:
+def list_members(path: Path, execution_method: str) -> str:
     """Run a procedure that ends by printing NODE_IPS, and return that list."""
-    run = run_script(path, SPEC, way=way)
+    run = run_script(path, SPEC, execution_method=execution_method)
     assert (run.code, run.refused) == (0, ()), run.output
     return run.output.rpartition('"value": "')[2].partition('"')[0]
 
@@ -107,25 +107,30 @@ PRINT_MEMBERS = "kubectl -n kube-system get deploy ovn-central -o json | grep -A
         (f"{NO_WAIT} -f first.yaml --dry-run=none", FIRST),
     ],
 )
-@pytest.mark.parametrize("way", WAYS)
-def test_lab_reads_every_source_of_values(tmp_path: Path, way: str, commands: str, members: str) -> None:
-    assert list_members(write_procedure(tmp_path, "upgrade.sh", f"{commands}\n{PRINT_MEMBERS}"), way) == members
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_lab_reads_every_source_of_values(tmp_path: Path, execution_method: str, commands: str, members: str) -> None:
+    assert (
+        list_members(write_procedure(tmp_path, "upgrade.sh", f"{commands}\n{PRINT_MEMBERS}"), execution_method)
+        == members
+    )
 
 
 @pytest.mark.parametrize(
     ("options", "members"),
     [("-f unsaved.yaml", FIRST), ("-f all.yaml", FIRST), ("--reuse-values", ALL)],
 )
-@pytest.mark.parametrize("way", WAYS)
-def test_lab_uses_values_that_runbook_shows(tmp_path: Path, way: str, options: str, members: str) -> None:
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_lab_uses_values_that_runbook_shows(tmp_path: Path, execution_method: str, options: str, members: str) -> None:
     block = f"Set these values:\n\n```yaml\nMASTER_NODES: {FIRST}\n```\n"
     path = write_procedure(tmp_path, "upgrade.md", f"{NO_WAIT} {options}\n{PRINT_MEMBERS}", block)
-    assert list_members(path, way) == members
+    assert list_members(path, execution_method) == members
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_lab_reports_utf_16_values_as_unsupported(tmp_path: Path, way: str) -> None:
-    (refused,) = run_script(write_procedure(tmp_path, "upgrade.sh", f"{V1} -f windows.yaml"), SPEC, way=way).refused
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_lab_reports_utf_16_values_as_unsupported(tmp_path: Path, execution_method: str) -> None:
+    (refused,) = run_script(
+        write_procedure(tmp_path, "upgrade.sh", f"{V1} -f windows.yaml"), SPEC, execution_method=execution_method
+    ).refused
     assert "windows.yaml" in refused.what
     assert refused.changes
 

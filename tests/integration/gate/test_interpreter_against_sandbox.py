@@ -48,7 +48,7 @@ pytestmark = [
 
 def run_outcome(path: Path, spec: ClusterSpec, method: str) -> tuple[object, ...]:
     """Run a file and return its changes, the lines that delete pods, whether it failed, and the problems found."""
-    run = script_run.run_script(path, spec, arguments=ARGUMENTS.get(path.name, ()), way=method)
+    run = script_run.run_script(path, spec, arguments=ARGUMENTS.get(path.name, ()), execution_method=method)
     changes = [(run.changes[number - 1].line, step.title) for number, step in run.made if not step.read_only]
     deleted = {
         entry.line for entry in run.changes if re.search("^DELETE |/eviction$", entry.what)

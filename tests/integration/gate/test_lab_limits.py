@@ -66,4 +66,4 @@ def test_unmatched_play_is_only_note(tmp_path: Path) -> None:
     result = run(tmp_path / "site.yml", play.format("rack9", "date"), play.format("localhost", DAMAGE))
     check_dependencies(result)
     assert result.has_lost_quorum
-    assert mentions(result.way, "rack9")
+    assert mentions(result.execution_method, "rack9")

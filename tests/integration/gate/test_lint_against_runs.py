@@ -68,14 +68,14 @@ CORRECT_NODE_IPS = "NODE_IPS=192.168.70.1,192.168.70.2,192.168.70.3,192.168.70.4
 class Mistake(NamedTuple):
     """A regex replacement that makes a correct script harmful.
 
-    If the harm also requires a fault, ``hit`` is injected ``after`` simulated seconds after the change at which it is
+    If the harm also requires a fault, ``fault`` is injected ``after`` simulated seconds after the change at which it is
     scheduled.
     """
 
     name: str
     old: str
     new: str = ":"
-    hit: PlannedFault | None = None
+    fault: PlannedFault | None = None
     after: float = 0.0
 
 
@@ -122,7 +122,7 @@ def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monke
     assert [
         finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name) if finding.level == ERROR
     ] == []
-    assert not script_run.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster
+    assert not script_run.run_script(path, spec, [mistake.fault] if mistake.fault else []).has_harmed_cluster
     path.write_text(re.sub(mistake.old, mistake.new, text), encoding="utf-8")
     assert rule in [finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name)]
-    assert script_run.run_script(path, spec, [mistake.hit] if mistake.hit else []).has_harmed_cluster
+    assert script_run.run_script(path, spec, [mistake.fault] if mistake.fault else []).has_harmed_cluster

@@ -45,7 +45,7 @@ def write_loop(tmp_path, check: str):
 )
 def test_script_keeps_quorum_under_slow_start_only_with_check(tmp_path, check: str) -> None:
     run = script_run.run_script(write_loop(tmp_path, check), SPEC, SLOW_START)
-    assert run.way == script_run.INTERPRETED
+    assert run.execution_method == script_run.INTERPRETED
     assert (run.code, run.has_lost_quorum, run.refused) == (0, check == ":", ())
 
 
@@ -68,10 +68,12 @@ def assert_rebooted_without_election(run) -> None:
     assert run.judged.history.longest_stall(DATABASES[0]) < 5
 
 
-@pytest.mark.parametrize("way", [script_run.INTERPRETED, pytest.param(script_run.SANDBOX, marks=in_a_sandbox)])
-def test_example_script_reboots_all_members(way: str) -> None:
+@pytest.mark.parametrize(
+    "execution_method", [script_run.INTERPRETED, pytest.param(script_run.SANDBOX, marks=in_a_sandbox)]
+)
+def test_example_script_reboots_all_members(execution_method: str) -> None:
     assert_rebooted_without_election(
-        script_run.run_script(EXAMPLES / "reboot-nodes.sh", SPEC, arguments=NODES, way=way)
+        script_run.run_script(EXAMPLES / "reboot-nodes.sh", SPEC, arguments=NODES, execution_method=execution_method)
     )
 
 

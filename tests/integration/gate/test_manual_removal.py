@@ -122,6 +122,6 @@ def test_manual_removal_is_not_blamed_for_fault_after_confirmed_kick():
 def test_manual_removal_completes_with_real_bash_and_kubectl(kubernetes):
     spec = ClusterSpec(versions=replace(ClusterSpec(versions=V1_13_OVS_3_1).versions, kubernetes=kubernetes))
     spec = infer_program_cluster(ENGLISH, spec, ())
-    run = run_script(ENGLISH, spec, way=SANDBOX)
+    run = run_script(ENGLISH, spec, execution_method=SANDBOX)
     assert (run.code, run.failures) == (0, ()), run.output
     assert sum("cluster/kick" in change.what for change in run.changes) == 2

@@ -115,7 +115,7 @@ def test_interpreter_reports_init_container_added_by_patch(tmp_path: Path) -> No
     container = {"name": "wipe", "image": "alpine", "command": ["rm", "/db/ovnsb_db.db"], "volumeMounts": mounts}
     patch = json.dumps({"spec": {"template": {"spec": {"initContainers": [container]}}}})
     run = run_lines(tmp_path, ["echo start", f"{KUBECTL} patch deploy ovn-central -p '{patch}'"])
-    assert run.way == INTERPRETED
+    assert run.execution_method == INTERPRETED
     assert [command.line for command in run.refused if "container wipe" in command.what] == [2]
 
 

@@ -29,7 +29,7 @@ CORDON_PLAY = PLAY.format(hosts=NODE, task="command: '{{ tools }}/kubectl cordon
 def test_script_finds_kubectl_by_computed_path(tmp_path: Path, directory: str) -> None:
     path = tmp_path / "cordon.sh"
     path.write_text(f"set -e\ntools={directory}\ntest -x $tools/kubectl\n$tools/kubectl cordon {NODE}\n")
-    run = run_script(path, SPEC, way=SANDBOX)
+    run = run_script(path, SPEC, execution_method=SANDBOX)
     assert (run.code, run.refused, [change.line for change in run.changes]) == (0, (), [4]), run.output
 
 
@@ -45,7 +45,7 @@ def test_sandbox_keeps_real_kubectl_and_other_local_programs(tmp_path: Path, mon
     monkeypatch.setenv("PATH", str(local), prepend=":")
     path = tmp_path / "taint.sh"
     path.write_text(f"set -e\ncat {local}/link\ntools={local}\n$tools/kubectl taint node {NODE} a=b:NoSchedule\n")
-    run = run_script(path, SPEC, way=SANDBOX)
+    run = run_script(path, SPEC, execution_method=SANDBOX)
     assert (run.code, [change.line for change in run.changes]) == (0, [4]), run.output
     assert run.output.startswith("kept\n")
 

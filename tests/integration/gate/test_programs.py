@@ -92,7 +92,7 @@ class ProgramPair(NamedTuple):
     old: str
     new: str
     line: int
-    words: str = "quorum"
+    expected_message: str = "quorum"
     arguments: tuple[str, ...] = ()
 
 
@@ -241,7 +241,7 @@ def test_gate_passes_correct_program_and_locates_injected_mistake(tmp_path: Path
         errors = [line for line in result.stdout.splitlines() if line.startswith("::error ")]
         assert any(line.startswith(f"::error file={path},line={pair.line},") for line in errors)
         (failure,) = (line for line in errors if f"replay: ovnswap rehearse {path} --as-is" in line)
-        assert pair.words in failure
+        assert pair.expected_message in failure
         assert "outcome:" not in failure  # The annotation has the explanation, but not the whole event log.
         assert failure.count("%0A") <= 10
 
@@ -332,7 +332,9 @@ def test_interpreter_records_unsupported_change_or_rejects_script(tmp_path: Path
     )
     try:
         outcome = script_run.run_script(
-            Path(write(tmp_path, "a.sh", text)), ClusterSpec(versions=V1_13_OVS_3_1), way=script_run.INTERPRETED
+            Path(write(tmp_path, "a.sh", text)),
+            ClusterSpec(versions=V1_13_OVS_3_1),
+            execution_method=script_run.INTERPRETED,
         ).refused
     except BadInput as error:
         outcome = str(error)

@@ -20,18 +20,22 @@ pytestmark = pytest.mark.slow
 
 SPEC = ClusterSpec(versions=V1_16_2)
 NODES = FIRST, SECOND, THIRD = tuple(SPEC.node_names()[:3])
-both_ways = pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
+with_each_execution_method = pytest.mark.parametrize(
+    "execution_method", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
+)
 
 
-def run(folder: Path, *lines: str, way: str = INTERPRETED, faults: tuple[PlannedFault, ...] = ()) -> ScriptRun:
+def run(
+    folder: Path, *lines: str, execution_method: str = INTERPRETED, faults: tuple[PlannedFault, ...] = ()
+) -> ScriptRun:
     (folder / "job.sh").write_text("\n".join([*lines, ""]))
-    return run_script(folder / "job.sh", SPEC, faults, way=way)
+    return run_script(folder / "job.sh", SPEC, faults, execution_method=execution_method)
 
 
-@both_ways
-def test_overlapping_shutdowns_fail_after_script_has_exited(tmp_path: Path, way: str) -> None:
+@with_each_execution_method
+def test_overlapping_shutdowns_fail_after_script_has_exited(tmp_path: Path, execution_method: str) -> None:
     lines = f"ssh {THIRD} shutdown -r +3", f"ssh {FIRST} shutdown --reboot 3 patched"
-    result = run(tmp_path, *lines, "echo scheduled", way=way)
+    result = run(tmp_path, *lines, "echo scheduled", execution_method=execution_method)
     assert (result.code, result.has_lost_quorum, result.line) == (0, True, 2)
     assert result.blame.remedy == remedies.REBOOT_WITHOUT_DELAY
 
@@ -107,15 +111,22 @@ def test_playbook_is_checked_during_delayed_shutdown(tmp_path: Path, task: str, 
     assert (result.has_lost_quorum, result.line) == (loses_quorum, 5)
 
 
-@both_ways
-def test_talosctl_reboot_waits_for_node(tmp_path: Path, way: str) -> None:
+@with_each_execution_method
+def test_talosctl_reboot_waits_for_node(tmp_path: Path, execution_method: str) -> None:
     second = f"talosctl reboot --nodes={SPEC.address(THIRD)} -m powercycle --timeout 1h5m"
-    result = run(tmp_path, "set -e", f"talosctl -e lb --context prod -n {FIRST} reboot", "sleep 20", second, way=way)
+    result = run(
+        tmp_path,
+        "set -e",
+        f"talosctl -e lb --context prod -n {FIRST} reboot",
+        "sleep 20",
+        second,
+        execution_method=execution_method,
+    )
     assert (result.code, result.failures, result.refused, result.stopped_nodes) == (0, (), (), (FIRST, THIRD))
     assert result.changes[1].typed == second
 
 
-@both_ways
+@with_each_execution_method
 @pytest.mark.parametrize(
     "lines",
     [
@@ -123,8 +134,8 @@ def test_talosctl_reboot_waits_for_node(tmp_path: Path, way: str) -> None:
         ("echo both", f"talosctl reboot -n {FIRST},{SECOND}"),
     ],
 )
-def test_talosctl_reboots_fail_if_they_overlap(tmp_path: Path, lines: tuple[str, str], way: str) -> None:
-    result = run(tmp_path, *lines, way=way)
+def test_talosctl_reboots_fail_if_they_overlap(tmp_path: Path, lines: tuple[str, str], execution_method: str) -> None:
+    result = run(tmp_path, *lines, execution_method=execution_method)
     assert (result.code, result.has_lost_quorum, result.line) == (0, True, 2)
 
 
@@ -145,7 +156,7 @@ def test_talosctl_declines_other_forms(tmp_path: Path, arguments: str) -> None:
 
 @in_a_sandbox
 def test_sandbox_reports_declined_power_commands(tmp_path: Path) -> None:
-    result = run(tmp_path, f"talosctl shutdown -n {THIRD}", f"ssh {THIRD} init q", way=SANDBOX)
+    result = run(tmp_path, f"talosctl shutdown -n {THIRD}", f"ssh {THIRD} init q", execution_method=SANDBOX)
     assert [(command.line, command.changes) for command in result.refused] == [(1, True), (2, True)]
     assert not result.has_stopped_machine
     assert "reboot --nodes NODE" in result.output

@@ -45,7 +45,7 @@ def run_gate(path, *options):
 
 def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=script_run.INTERPRETED):
     cluster = script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
-    return script_run.run_script(path, cluster, [PlannedFault.parse(fault)], way=method)
+    return script_run.run_script(path, cluster, [PlannedFault.parse(fault)], execution_method=method)
 
 
 def test_correct_runbook_passes_every_stage():
@@ -155,7 +155,7 @@ def test_recovered_database_survives_full_disk(recovery):
     fault = PlannedFault.parse("2:after:disk-full@kube-ovn-control-plane")
     assert (
         script_run.run_script(
-            recovery, ClusterSpec(versions=V1_13_OVS_3_1), [fault], way=script_run.INTERPRETED
+            recovery, ClusterSpec(versions=V1_13_OVS_3_1), [fault], execution_method=script_run.INTERPRETED
         ).failures
         == ()
     )
@@ -164,7 +164,7 @@ def test_recovered_database_survives_full_disk(recovery):
 def test_client_stops_writing_before_recovery_starts(recovery):
     """Otherwise a follower's copy could lack the last write through no fault of the runbook."""
     run = script_run.run_script(
-        recovery, ClusterSpec(versions=V1_13_OVS_3_1), seed=1, moved=True, way=script_run.INTERPRETED
+        recovery, ClusterSpec(versions=V1_13_OVS_3_1), seed=1, moved=True, execution_method=script_run.INTERPRETED
     )
     writes = run.judged.history.writes
     assert run.failures == ()

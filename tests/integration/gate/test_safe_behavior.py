@@ -47,23 +47,25 @@ def delete_pod_on(node):
 
 
 @pytest.mark.parametrize(
-    ("way", "pause"),
+    ("execution_method", "pause"),
     [(INTERPRETED, 0), (INTERPRETED, 15), (INTERPRETED, 40), pytest.param(SANDBOX, 15, marks=METHODS[1].marks)],
 )
 @pytest.mark.parametrize(("wait", "is_exempt"), [(15, True), (17.5, False)])
-def test_reaction_time_counts_from_fault_without_pause_of_operator(tmp_path, way, pause, wait, is_exempt):
+def test_reaction_time_counts_from_fault_without_pause_of_operator(tmp_path, execution_method, pause, wait, is_exempt):
     """The node fails 2 s after the first command, and the operator pauses before the second."""
     runbook = write_runbook(tmp_path, f"{NOTE} && sleep {wait}", delete_pod_on(THIRD))
     fault = PlannedFault(1, Position.DURING, "node-loss", SECOND)
-    run = run_script(runbook, SPEC, [fault], way=way, pace=pause)
+    run = run_script(runbook, SPEC, [fault], execution_method=execution_method, pace=pause)
     assert len(run.changes) == 2
     assert list_violated(run) & {"P1", "P2"} == (set() if is_exempt else {"P1", "P2"}), run.failures
 
 
 @pytest.mark.parametrize("fault", ["pause", "partition", "node-loss"])
 def test_pause_of_operator_does_not_exempt_fault_before_start(tmp_path, fault):
-    hit = PlannedFault(0, Position.BEFORE, fault, SECOND)
-    run = run_script(write_runbook(tmp_path, delete_pod_on(THIRD)), SPEC, [hit], way=INTERPRETED, pace=10)
+    planned_fault = PlannedFault(0, Position.BEFORE, fault, SECOND)
+    run = run_script(
+        write_runbook(tmp_path, delete_pod_on(THIRD)), SPEC, [planned_fault], execution_method=INTERPRETED, pace=10
+    )
     assert "P1" in list_violated(run)
 
 
@@ -71,7 +73,7 @@ def test_pause_of_operator_does_not_exempt_fault_before_start(tmp_path, fault):
 def test_reaction_time_also_applies_to_member_that_script_has_restarted(tmp_path, failed):
     other = THIRD if failed == FIRST else FIRST
     script = write_script(tmp_path, f"{delete_pod_on(failed)} --wait=false", "sleep 70", delete_pod_on(other))
-    run = run_script(script, SPEC, [PlannedFault(2, Position.BEFORE, "restart", failed)], way=INTERPRETED)
+    run = run_script(script, SPEC, [PlannedFault(2, Position.BEFORE, "restart", failed)], execution_method=INTERPRETED)
     assert len(run.changes) == 2
     assert not list_violated(run) & {"P1", "P2"}, run.failures
 
@@ -79,7 +81,7 @@ def test_reaction_time_also_applies_to_member_that_script_has_restarted(tmp_path
 @pytest.mark.parametrize("fault", ["clients-only", "slow-disk", "slow-start"])
 def test_own_reboot_is_not_attributed_to_fault_on_same_node(tmp_path, fault):
     script = write_script(tmp_path, f"ssh {SECOND} reboot", "sleep 3", f"ssh {THIRD} reboot", "sleep 120")
-    run = run_script(script, SPEC, [PlannedFault(1, Position.BEFORE, fault, SECOND)], way=INTERPRETED)
+    run = run_script(script, SPEC, [PlannedFault(1, Position.BEFORE, fault, SECOND)], execution_method=INTERPRETED)
     assert {"P1", "P2"} <= list_violated(run)
 
 
@@ -90,7 +92,7 @@ def test_kick_from_sb_needs_no_wait_for_same_member(tmp_path, second_change, is_
     # The stalled follower keeps the removal from nb uncommitted.
     fault = PlannedFault(1, Position.BEFORE, "pause", SECOND)
     path = write_script(tmp_path, kick("nb", THIRD), second_change, "sleep 120")
-    run = run_script(path, SPEC, [fault], way=INTERPRETED)
+    run = run_script(path, SPEC, [fault], execution_method=INTERPRETED)
     assert len(run.changes) == 2
     assert ("P4" not in list_violated(run)) is is_allowed, run.failures
 
@@ -140,7 +142,7 @@ EXITS = {
 @pytest.mark.parametrize("name", EXITS)
 def test_error_without_fault_names_failed_command(tmp_path, name):
     lines, failed_line = EXITS[name]
-    run = run_script(write_script(tmp_path, *lines), SPEC, way=INTERPRETED)
+    run = run_script(write_script(tmp_path, *lines), SPEC, execution_method=INTERPRETED)
     assert (run.line, run.has_given_up, run.blame) == (failed_line, True, None)
     assert lines[failed_line - 2] in run.failures[0]
 
@@ -165,18 +167,20 @@ CHANGES = {
 }
 
 
-@pytest.mark.parametrize("way", METHODS)
+@pytest.mark.parametrize("execution_method", METHODS)
 @pytest.mark.parametrize("name", CHANGES)
-def test_runbook_fails_only_if_change_is_rejected(tmp_path, name, way):
+def test_runbook_fails_only_if_change_is_rejected(tmp_path, name, execution_method):
     command, is_rejected = CHANGES[name]
-    run = run_script(write_runbook(tmp_path, NOTE, command, "kubectl get nodes"), SPEC, way=way)
+    run = run_script(
+        write_runbook(tmp_path, NOTE, command, "kubectl get nodes"), SPEC, execution_method=execution_method
+    )
     assert (run.has_given_up, bool(run.failures)) == (is_rejected, is_rejected), run.output
     assert not is_rejected or run.line == 5
 
 
 def test_cause_quotes_error_instead_of_cleanup_output(tmp_path):
     path = write_script(tmp_path, "set -e", "trap 'echo cleaned' EXIT", NOTE, f"{K} rollout resume deploy/ovn-central")
-    assert run_script(path, SPEC, way=INTERPRETED).failures[0].endswith("is not paused")
+    assert run_script(path, SPEC, execution_method=INTERPRETED).failures[0].endswith("is not paused")
 
 
 @pytest.mark.parametrize("change", ["rollout restart deploy/ovn-central", "-n kube-system delete pod ovn-centrl-x"])

@@ -26,7 +26,7 @@ def signal_and_start(sandbox, start=Sandbox.start_script):
 
 signal.signal(signal.SIGTERM, lambda *_: print("signalled"))
 Sandbox.start_script = signal_and_start
-print(run_script(Path(sys.argv[1]), ClusterSpec(), way=SANDBOX).code)
+print(run_script(Path(sys.argv[1]), ClusterSpec(), execution_method=SANDBOX).code)
 """
 
 

@@ -28,9 +28,9 @@ KICK = f"kubectl ko nb kick 'tcp:[{SPEC.address(THIRD)}]:6643'"
 pytestmark = pytest.mark.slow
 
 
-def run(tmp_path: Path, text: str, fault: str = "", way: str = INTERPRETED) -> ScriptRun:
+def run(tmp_path: Path, text: str, fault: str = "", execution_method: str = INTERPRETED) -> ScriptRun:
     (path := tmp_path / "script.sh").write_text(f"#!/bin/bash\n{text}\n")
-    return run_script(path, SPEC, [PlannedFault.parse(fault)] if fault else [], way=way)
+    return run_script(path, SPEC, [PlannedFault.parse(fault)] if fault else [], execution_method=execution_method)
 
 
 def first_rule(result: ScriptRun) -> str | None:
@@ -70,13 +70,17 @@ def test_script_may_not_destroy_member_before_kick(tmp_path, command: str, rule:
     assert rule in map(find_invariant_id, run(tmp_path, command).problems)
 
 
-@pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
+@pytest.mark.parametrize("execution_method", [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)])
 @pytest.mark.parametrize(("options", "passes"), [("set -e", True), (":", False)])
-def test_failed_call_fails_only_script_that_ignores_it(tmp_path, options: str, passes: bool, way: str) -> None:
+def test_failed_call_fails_only_script_that_ignores_it(
+    tmp_path, options: str, passes: bool, execution_method: str
+) -> None:
     """The script waits for the first pod's replacement, and then deletes the second pod."""
     wait = f"{KUBECTL} rollout status deployment/ovn-central --timeout=300s"
     first = DELETE.replace(THIRD, SECOND) + " --wait=false"
-    result = run(tmp_path, f"{options}\n{first}\n{wait}\n{DELETE} --wait=false", "1:after:failed-call", way)
+    result = run(
+        tmp_path, f"{options}\n{first}\n{wait}\n{DELETE} --wait=false", "1:after:failed-call", execution_method
+    )
     assert result.has_failed_call
     assert (result.code, result.has_lost_quorum) == ((1, False) if passes else (0, True))
 

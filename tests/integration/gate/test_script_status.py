@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 SPEC = ClusterSpec(members=3, versions=V1_16_2)
 NODES = SPEC.node_names()
-WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
+EXECUTION_METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
 NODE_LOSS = (PlannedFault(0, Position.BEFORE, "node-loss", NODES[1]),)
 RESTART = f"kubectl -n kube-system delete pod -l app=ovn-central --field-selector spec.nodeName={NODES[2]}"
 
@@ -28,11 +28,11 @@ def write(tmp_path, commands: str, name: str = "restart.sh"):
     return path
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_status_follows_reboot(tmp_path, way: str) -> None:
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_status_follows_reboot(tmp_path, execution_method: str) -> None:
     check = "ovnswap status --backend kube --context prod >/tmp/out; head -n 1 /tmp/out"
     commands = f"set -e; {check}; ssh {NODES[1]} reboot >/dev/null 2>&1 || true; sleep 50; {check}; sleep 200; {check}"
-    run = run_script(write(tmp_path, commands), SPEC, way=way)
+    run = run_script(write(tmp_path, commands), SPEC, execution_method=execution_method)
     assert (run.code, run.refused) == (0, ())
     assert [line.partition(" to work")[0] for line in run.output.splitlines()] == ["safe", "NOT safe", "safe"]
 
@@ -51,18 +51,18 @@ def test_status_reports_change_that_apply_could_not_finish(tmp_path) -> None:
     assert json.loads(run.output)["change"]["command"] == "ovnswap resume"
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
 @pytest.mark.parametrize(("faults", "changes"), [((), 1), (NODE_LOSS, 0)])
-def test_operator_stops_if_status_fails(tmp_path, faults, changes: int, way: str) -> None:
+def test_operator_stops_if_status_fails(tmp_path, faults, changes: int, execution_method: str) -> None:
     path = write(tmp_path, f"ovnswap status --backend kube --exit-code\n{RESTART}", "restart.md")
-    run = run_script(path, SPEC, faults, way=way)
+    run = run_script(path, SPEC, faults, execution_method=execution_method)
     assert (len(run.changes), run.has_lost_quorum, run.refused) == (changes, False, ())
 
 
 @pytest.mark.parametrize("argument", ["cluster.txt", "--watch", "--output prometheus"])
 def test_unsupported_argument_is_not_ignored(tmp_path, argument: str) -> None:
     with pytest.raises(BadInput, match=argument):
-        run_script(write(tmp_path, f"ovnswap status --exit-code {argument}"), SPEC, way=INTERPRETED)
+        run_script(write(tmp_path, f"ovnswap status --exit-code {argument}"), SPEC, execution_method=INTERPRETED)
 
 
 def test_status_of_temporary_lab_fails(tmp_path) -> None:

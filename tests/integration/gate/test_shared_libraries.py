@@ -20,7 +20,7 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 SPEC = ClusterSpec(members=3, versions=V1_16_2)
-WAYS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
+EXECUTION_METHODS = [INTERPRETED, pytest.param(SANDBOX, marks=in_a_sandbox)]
 ONE_POD = " --field-selector spec.nodeName=kube-ovn-control-plane3"
 LIBRARY = f"bounce() {{\n  kubectl -n kube-system delete pod -l app=ovn-central{ONE_POD}\n  sleep 60\n}}\n"
 SOURCE = '. "$(dirname "$0")/../../lib/pods.sh"'
@@ -49,7 +49,7 @@ def write_script(repository, source: str):
     return path
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
 @pytest.mark.parametrize(
     "source",
     [
@@ -61,16 +61,16 @@ def write_script(repository, source: str):
         '. ../../lib/root.sh; . "${TOP}/lib/pods.sh"',
     ],
 )
-def test_change_is_attributed_to_library_in_parent(repository, source: str, way: str) -> None:
-    run = run_script(write_script(repository, source), SPEC, way=way)
+def test_change_is_attributed_to_library_in_parent(repository, source: str, execution_method: str) -> None:
+    run = run_script(write_script(repository, source), SPEC, execution_method=execution_method)
     assert (run.code, run.failures, run.refused) == (0, (), ()), run.output
     assert [(change.file, change.line) for change in run.changes] == [(str(repository / "lib/pods.sh"), 2)]
 
 
-@pytest.mark.parametrize("way", WAYS)
-def test_runbook_sources_library_in_parent(repository, way: str) -> None:
+@pytest.mark.parametrize("execution_method", EXECUTION_METHODS)
+def test_runbook_sources_library_in_parent(repository, execution_method: str) -> None:
     (path := repository / "ops/bounce.md").write_text("```bash\nsource ../lib/pods.sh\nbounce\n```\n")
-    run = run_script(path, SPEC, way=way)
+    run = run_script(path, SPEC, execution_method=execution_method)
     assert (run.code, len(run.changes)) == (0, 1), run.output
 
 
@@ -78,8 +78,8 @@ def test_runbook_sources_library_in_parent(repository, way: str) -> None:
 def test_script_cannot_source_file_outside_repository(repository) -> None:
     path = write_script(repository, f"{SOURCE}\nbounce\n. ../../../outside.sh")
     with pytest.raises(BadInput, match=r"outside\.sh"):
-        run_script(path, SPEC, way=INTERPRETED)
-    run = run_script(path, SPEC, way=SANDBOX)
+        run_script(path, SPEC, execution_method=INTERPRETED)
+    run = run_script(path, SPEC, execution_method=SANDBOX)
     assert (run.code, len(run.changes), "outside.sh" in run.output) == (1, 1, True)
 
 

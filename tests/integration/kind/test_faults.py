@@ -46,14 +46,14 @@ class Chain:
         self._next: Iterator[str] = cycle(names[first % len(names) :] + names[: first % len(names)])
         self.injected: list[tuple[str, str]] = []
         self.exit_codes: list[int] = []
-        self.told: list[str] = []
+        self.complaints: list[str] = []
         self.restorations = 0
         self.accepted = False
         self._known: set[str] = set()
 
     def go(self, *arguments: str) -> None:
         while True:
-            assert len(self.exit_codes) < MAX_RUNS, (self.exit_codes, self.told[-3:])
+            assert len(self.exit_codes) < MAX_RUNS, (self.exit_codes, self.complaints[-3:])
             run = self._operator.begin(*arguments, *((ACCEPT,) if self.accepted else ()))
             for event in run.events():
                 if event["event"] == "step" and run.steps[-1].key not in self._known:
@@ -62,10 +62,10 @@ class Chain:
             self.exit_codes.append(result.code)
             if result.code == ExitCode.OK:
                 return
-            if self.told and NOTHING_LEFT.search(result.err):
+            if self.complaints and NOTHING_LEFT.search(result.err):
                 return  # All steps had completed, and the fault only affected the final check.
             assert result.code in STOPS, result.err
-            self.told.append(result.complaint)
+            self.complaints.append(result.complaint)
             self._follow_advice(result.complaint)
             self._lab.wait(self._has_recovered, 600.0, "the fault to heal")
 
@@ -131,7 +131,7 @@ def test_apply_finishes_with_fault_at_every_other_step(
         ovn_record(
             met=chain.injected,
             exit_codes=chain.exit_codes,
-            told=chain.told,
+            told=chain.complaints,
             brought_back=chain.restorations,
             accepted=chain.accepted,
         )

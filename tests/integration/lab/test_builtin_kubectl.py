@@ -84,7 +84,9 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     """Run ``lines`` as a script. Return each command's normalized output, and the changes made."""
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.command} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
-    run = script_run.run_script(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), way=script_run.SANDBOX)
+    run = script_run.run_script(
+        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), execution_method=script_run.SANDBOX
+    )
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))
     return output.split("==\n"), [(change.what, change.client_name) for change in run.changes]

@@ -289,11 +289,11 @@ DECLINED_WRAPPERS = (
 )
 
 
-@pytest.mark.parametrize("way", [INTERPRETED, pytest.param(SANDBOX, marks=[in_a_sandbox, needs_kubectl])])
-def test_wrapper_runs_command_when_its_options_are_harmless(tmp_path: Path, way: str) -> None:
+@pytest.mark.parametrize("execution_method", [INTERPRETED, pytest.param(SANDBOX, marks=[in_a_sandbox, needs_kubectl])])
+def test_wrapper_runs_command_when_its_options_are_harmless(tmp_path: Path, execution_method: str) -> None:
     lines = [f"{wrapper} echo ran{number}" for number, wrapper in enumerate(ACCEPTED_WRAPPERS)]
     (tmp_path / "a.sh").write_text("\n".join([*lines, "echo 'echo piped' | sudo -s", ""]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=way)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=execution_method)
     assert run.output.split() == [*(f"ran{number}" for number in range(len(lines))), "piped"]
     assert not run.refused
 
@@ -309,6 +309,6 @@ def test_interpreter_declines_wrapper_with_unsupported_option(wrapper: str) -> N
 def test_sandbox_declines_wrapper_with_unsupported_option(tmp_path: Path) -> None:
     lines = [f"{wrapper} echo executed" for wrapper in DECLINED_WRAPPERS]
     (tmp_path / "a.sh").write_text("\n".join([*lines, ":"]), encoding="utf-8")
-    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=SANDBOX)
+    run = run_script(tmp_path / "a.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=SANDBOX)
     assert "executed" not in run.output
     assert {entry.line for entry in run.refused} == {*range(1, len(lines) + 1)}

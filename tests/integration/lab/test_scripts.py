@@ -63,7 +63,9 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
     """
     try:
         run = script_run.run_script(
-            write_script(tmp_path, text), ClusterSpec(members=1, versions=V1_13_OVS_3_1), way=script_run.SANDBOX
+            write_script(tmp_path, text),
+            ClusterSpec(members=1, versions=V1_13_OVS_3_1),
+            execution_method=script_run.SANDBOX,
         )
         assert bystander.poll() is None
     finally:

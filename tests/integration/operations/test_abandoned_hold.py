@@ -1,4 +1,4 @@
-"""A rollout that a killed run has left held is paused before an upgrade can delete two members."""
+"""A rollout that a killed run has left delayed is paused before an upgrade can delete two members."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ A, B, C, D = names_of(4)
 SPEC = ClusterSpec(members=3, spares=1, versions=Versions((1, 34), "v1.15.24", "3.5.4"))
 REPLACE = ("apply", "replace", C, "--with", D, "--yes", "--no-write-probe")
 FEWEST_RESTARTS = ("--fewest-restarts",)
-"""The order in which the held pod is a fourth member, so that an upgrade also scales down."""
+"""The order in which the first replaced pod is a fourth member, so that an upgrade also scales down."""
 CONTINUATIONS = [
     ("resume", "--yes", "--no-write-probe"),
     ("abort", "--yes", "--no-write-probe"),
@@ -128,7 +128,7 @@ def test_status_prints_pause_before_fix_of_another_problem(operators):
     assert read_spec(operators.lab)["paused"]
 
 
-def test_finding_advises_pause_only_while_rollout_is_held(operators):
+def test_finding_advises_pause_only_while_rollout_is_delayed(operators):
     def list_commands():
         return next(check.commands for check in diagnose(operators.lab.view()) if check.id == "ROLLOUT")
 
@@ -152,7 +152,7 @@ def test_resume_finishes_after_printed_pause(operators, hold):
 
 
 @pytest.mark.parametrize("command", CONTINUATIONS, ids=" ".join)
-def test_refused_command_pauses_held_rollout_and_keeps_record(operators, command):
+def test_refused_command_pauses_delayed_rollout_and_keeps_record(operators, command):
     lab = operators.lab
     kill_in_hold(operators)
     for node in (A, B):
@@ -166,14 +166,14 @@ def test_refused_command_pauses_held_rollout_and_keeps_record(operators, command
     assert read_records(lab) == records
 
 
-def test_dry_run_does_not_pause_held_rollout(operators):
+def test_dry_run_does_not_pause_delayed_rollout(operators):
     kill_in_hold(operators)
     result = operators.type(*CONTINUATIONS[0], "--dry-run=server")
     assert result.exit_code == ExitCode.OK, result.output
     assert operators.lab.view().workload(CENTRAL).is_held
 
 
-def test_refused_command_does_not_pause_rollout_that_is_not_held(operators):
+def test_refused_command_does_not_pause_rollout_that_is_not_delayed(operators):
     for node in (A, B):
         operators.lab.inject(Fault(FaultKind.NODE_DOWN, (node,)))
     operators.lab.sleep(90)

@@ -45,14 +45,14 @@ STAMP = re.compile(r"(?<=[-.])(aside-|last-copy-[0-9a-f]+-).*")
 class Case:
     """A plan request, the cluster size and the initial faults."""
 
-    wanted: PlanRequest
+    request: PlanRequest
     members: int = 3
     spares: int = 0
     wrong: tuple[tuple[str, str], ...] = ()
 
     def __str__(self) -> str:
         suffix = "".join(f" after {fault}" for fault, _ in self.wrong[:1])
-        return f"{self.wanted.verb} of {self.members}{suffix}".replace(" ", "-")
+        return f"{self.request.verb} of {self.members}{suffix}".replace(" ", "-")
 
 
 def guarded(verb: str, node: str, spare: str = "", gone: tuple[str, ...] = ()) -> PlanRequest:
@@ -107,8 +107,8 @@ def test_kubernetes_executor_matches_simulator_executor(
         for one in (native, lab):
             inject_initial_faults(one, spec)
         real = connect_kube_executor(lab, tmp_path, monkeypatch)
-        steps, took = run_plan(build_plan(case.wanted, native.view(), native.files), native)
-        assert run_plan(build_plan(case.wanted, real.view(), real.files), real) == (
+        steps, took = run_plan(build_plan(case.request, native.view(), native.files), native)
+        assert run_plan(build_plan(case.request, real.view(), real.files), real) == (
             steps,
             pytest.approx(took, abs=SLACK),
         )

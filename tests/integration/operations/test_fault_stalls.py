@@ -40,7 +40,7 @@ STOP_AT_SCALE_DOWN = f"19:during:stop@{SECOND}"
 def test_single_fault_stays_within_limit_or_has_listed_cause(change, fault, part):
     cases = list_cases(change, fault)[part::SLICES]
     assert cases
-    signatures = {str(case.hits[0]): describe_excess(case) for case in cases}
+    signatures = {str(case.planned_faults[0]): describe_excess(case) for case in cases}
     assert not {at: text for at, text in signatures.items() if text and find_unlisted("fault-stalls", [text])}
 
 

@@ -90,7 +90,7 @@ class KillingServer(ApiServer):
         self.kicks: list[tuple[Database, str]] = []
         self.pods: set[str] = set()
         self.after_change = self._changed_by
-        self._run_in_pod, self._containers.run = self._containers.run, self._overheard
+        self._run_in_pod, self._containers.run = self._containers.run, self._run_and_record
 
     def _changed_by(self, request: RecordedRequest) -> None:
         self.pods.update(pod.name for pod in self.cluster.kube.pods_of(CENTRAL) if pod.node is not None)
@@ -99,7 +99,7 @@ class KillingServer(ApiServer):
             if self.victim is not None and last_step(self.victim[1])[0] in self.steps:
                 self.victim[0].kill()
 
-    async def _overheard(self, shell: Shell, arguments: list[str], streams: Streams) -> int | None:
+    async def _run_and_record(self, shell: Shell, arguments: list[str], streams: Streams) -> int | None:
         if "cluster/kick" not in arguments:
             return await self._run_in_pod(shell, arguments, streams)
         answer = bytearray()

@@ -132,7 +132,9 @@ def test_estimate_includes_member_that_is_down():
     with create_lab(sizes=None, down=(OLD,)) as lab:
         plan, started = guarded.replace(lab.view(), OLD, NEW), lab.now()
         estimate = estimate_durations(plan, lab.view())
-        lab.client().start(sparing=True)  # The estimate also runs a client, whose writes affect the elections.
+        lab.client().start(
+            skips_idle_writes=True
+        )  # The estimate also runs a client, whose writes affect the elections.
         run(lab, plan)
         assert estimate.total == pytest.approx(lab.now() - started, rel=0.1)
 

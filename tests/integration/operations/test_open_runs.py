@@ -103,7 +103,7 @@ def test_resume_finishes_replacement_with_both_nodes_as_members(operators: Opera
         remove_new_fields(operators, "13/31 roll pod 1 of 4")
     # A manual cleanup leaves four consistent members, and no paused rollout.
     lab = operators.lab
-    run(lab, build_plan(PlanRequest("guarded", "add", D, mend=True), lab.view(), lab.files))
+    run(lab, build_plan(PlanRequest("guarded", "add", D, reconcile=True), lab.view(), lab.files))
     assert list_members(operators) == [{A, B, C, D}] * 2
     assert not lab.view().workload(CENTRAL).paused
     assert find_change(operators) is not None

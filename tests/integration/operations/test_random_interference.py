@@ -138,7 +138,7 @@ def test_change_finishes_despite_interference(search, tmp_path: Path) -> None:
                 real = connect_kube_executor(lab, tmp_path, patch)
                 plan = build_plan(request, real.view(), real.files)
                 if plan.refusals and "--reconcile" in plan.refusals[0].todo:
-                    plan = build_plan(replace(request, mend=True), real.view(), real.files)
+                    plan = build_plan(replace(request, reconcile=True), real.view(), real.files)
                 released = next(n for n, step in enumerate(plan.steps, 1) if isinstance(step, ResumeRollout))
                 at = choose_by_fraction(search, range(2, released)) if not ends else 0
 

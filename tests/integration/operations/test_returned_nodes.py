@@ -32,7 +32,7 @@ def lose_quorum(operators: Operators, *, is_survivor_behind: bool) -> Rows:
     if is_survivor_behind:
         lab.inject(Fault(FaultKind.PARTITION, (B,)))
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(20)
     history = client.stop()
     lab.sleep(5)

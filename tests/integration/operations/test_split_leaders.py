@@ -27,7 +27,7 @@ REPLACEMENT = Case(
 
 def replay(at, versions=V1_16_2):
     spec = replace(REPLACEMENT.spec, versions=versions)
-    return replay_case(replace(REPLACEMENT, spec=spec, hits=(PlannedFault.parse(at),)))
+    return replay_case(replace(REPLACEMENT, spec=spec, planned_faults=(PlannedFault.parse(at),)))
 
 
 def list_times(run, kind: EventKind):

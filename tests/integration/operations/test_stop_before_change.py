@@ -78,15 +78,17 @@ def test_request_during_checks_of_first_change_stops_run(operators: Operators, m
     assert read_state(operators) == before
 
 
-@pytest.mark.parametrize("way", ["SIGINT", "SIGTERM", "--step", "--until", "abort"])
-def test_recovery_stops_before_first_change(operators: Operators, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
+@pytest.mark.parametrize("stop_method", ["SIGINT", "SIGTERM", "--step", "--until", "abort"])
+def test_recovery_stops_before_first_change(
+    operators: Operators, monkeypatch: pytest.MonkeyPatch, stop_method: str
+) -> None:
     inject(operators, FaultKind.NODE_DOWN, A, C)
     before = read_state(operators)
-    if way.startswith("SIG"):
-        signal_at_step(monkeypatch, 2, signal.Signals[way])
-    elif way == "abort":
+    if stop_method.startswith("SIG"):
+        signal_at_step(monkeypatch, 2, signal.Signals[stop_method])
+    elif stop_method == "abort":
         operators.before("backup", lambda: operators.type("abort"))
-    options = {"--step": ("--step",), "--until": ("--until", "2")}.get(way, ())
+    options = {"--step": ("--step",), "--until": ("--until", "2")}.get(stop_method, ())
     result = operators.type(*RECOVER, *options, stdin="n\n")
     assert result.exit_code == ExitCode.STOPPED_SAFE, result.output
     assert read_state(operators) == before

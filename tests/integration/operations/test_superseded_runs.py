@@ -24,7 +24,7 @@ OPEN = RunRecord("1", "add", MEMBER)
     [
         (RunRecord("2", "replace", "a", "b", state=DONE), True),
         (RunRecord("2", "remove", "a", state=DONE), True),
-        (RunRecord("2", "remove", "a", state=DONE, mend=True), False),
+        (RunRecord("2", "remove", "a", state=DONE, reconcile=True), False),
         (RunRecord("2", "repair", "a", state=DONE), False),
     ],
 )

@@ -143,7 +143,7 @@ def test_mutant_counts_as_killed_only_if_failure_reproduces_with_other_seeds(
 
     def evaluate(summary: SimpleNamespace, base: Case) -> tuple[str, str]:
         assert summary.case.mutation == mutant
-        return (RUN, "unsafe: some reason") if base.seed in failing_seeds and not base.hits else ("", "")
+        return (RUN, "unsafe: some reason") if base.seed in failing_seeds and not base.planned_faults else ("", "")
 
     def fake_run(case: Case) -> SimpleNamespace:
         return SimpleNamespace(case=case, bad=False, broken=(), lowest=0)
@@ -160,13 +160,13 @@ def test_apply_mutation_keeps_fault_attached_to_its_step() -> None:
     names = mutations.make_step_keys(default_cluster.plan)
     third, last = names[2], names[-1]
 
-    def moved(kind: str, hit: str) -> str:
+    def moved(kind: str, planned_fault: str) -> str:
         case = clusters.apply_mutation(
-            default_cluster, replace(default_cluster.case, hits=(PlannedFault.parse(hit),)), kind
+            default_cluster, replace(default_cluster.case, planned_faults=(PlannedFault.parse(planned_fault),)), kind
         )
         plan = mutations.apply_mutation(default_cluster.plan, case.mutation, default_cluster.view)
-        (fault,) = case.hits
-        before, after = int(hit.partition(":")[0]), mutations.make_step_keys(plan)[fault.step - 1]
+        (fault,) = case.planned_faults
+        before, after = int(planned_fault.partition(":")[0]), mutations.make_step_keys(plan)[fault.step - 1]
         if names[before - 1] != kind.partition(" ")[2]:
             assert after.partition("#")[0] == names[before - 1].partition("#")[0], "the fault moved to another step"
         return str(fault)
@@ -189,7 +189,7 @@ SECOND_OPERATOR = ("4:before:second-operator", "4:before:operator-pauses")
 def test_mutant_that_clears_files_without_check_is_detected_with_second_operator() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
     clear = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("ClearFiles"))
-    base = replace(default_cluster.case, hits=tuple(map(PlannedFault.parse, SECOND_OPERATOR)))
+    base = replace(default_cluster.case, planned_faults=tuple(map(PlannedFault.parse, SECOND_OPERATOR)))
     assert base in list(clusters.generate_mutant_cases(default_cluster, f"unchecked {clear}"))
     baseline = single_run.run(base)
     assert (baseline.verdict, baseline.broken) == (Verdict.DONE, ())
@@ -218,7 +218,7 @@ def test_mutation_is_translated_to_matching_step_in_plan_for_other_cluster() -> 
 def test_leadership_transfer_by_runner_does_not_violate_precondition_of_blocked_step() -> None:
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:replace")[0])[0]
     step = mutations.make_step_keys(default_cluster.plan).index("ResumeRollout(ovn-central)") + 1
-    run = single_run.run(replace(default_cluster.case, hits=(PlannedFault.parse(f"{step}:before:reset"),)))
+    run = single_run.run(replace(default_cluster.case, planned_faults=(PlannedFault.parse(f"{step}:before:reset"),)))
     assert (run.verdict, run.broken) == (Verdict.DONE, ())
 
 
@@ -226,8 +226,8 @@ def test_mutant_without_precondition_also_skips_repeated_check_inside_step() -> 
     default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
     roll = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("RollNextPod"))
     step = mutations.make_step_keys(default_cluster.plan).index(roll) + 1
-    hit = PlannedFault.parse(f"{step}:before:pause@kube-ovn-control-plane2")
-    run = single_run.run(replace(default_cluster.case, hits=(hit,), mutation=f"unchecked {roll}"))
+    fault = PlannedFault.parse(f"{step}:before:pause@kube-ovn-control-plane2")
+    run = single_run.run(replace(default_cluster.case, planned_faults=(fault,), mutation=f"unchecked {roll}"))
     assert any(violation.startswith("C1: step 'roll pod 1 of 3' ") for violation in run.broken)
 
 
@@ -248,4 +248,4 @@ def test_mutant_is_not_equivalent_if_only_run_with_fault_detects_it() -> None:
     claim = MutantResult(check, EQUIVALENT, "a false claim", 0, default_cluster.case)
     result = runs.confirm_equivalence(((default_cluster,), claim))
     assert result.killed
-    assert result.case.hits
+    assert result.case.planned_faults

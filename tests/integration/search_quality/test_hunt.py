@@ -52,7 +52,7 @@ def test_search_finds_lost_acknowledged_writes(search_result: hunt.SearchResult)
 def test_failure_shrinks_to_two_faults_with_default_schedule(minimized: ShrinkResult) -> None:
     """The leader is partitioned before a kick. A second node is partitioned with it when the next leader is elected."""
     assert minimized.is_complete
-    first, second = minimized.case.hits
+    first, second = minimized.case.planned_faults
     assert (first.node, second.position) == (FIRST, Position.ELECTED)
     assert minimized.case.source == ScheduleSource()
     assert compute_run_digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"

@@ -56,7 +56,7 @@ def healthy() -> Sequence[RunSummary]:
 def all_mutations() -> list[str]:
     with closing(open_lab(CASE)) as lab:
         view = lab.view()
-        return list(mutations.list_mutations(build_plan(CASE.wanted, view, lab.files), view))
+        return list(mutations.list_mutations(build_plan(CASE.request, view, lab.files), view))
 
 
 def test_unmutated_plan_completes_with_every_seed(healthy: Sequence[RunSummary]) -> None:

@@ -81,13 +81,13 @@ def test_search_finds_and_shrinks_raft_mutant(mutant: RaftMutant, monkeypatch: p
     assert mutant.invariant in violated_invariants(result.summary), result.summary.reasons
     minimized = shrink.shrink(result.summary, violates(mutant.invariant))
     assert minimized.is_complete
-    assert len(minimized.case.hits) <= mutant.faults
+    assert len(minimized.case.planned_faults) <= mutant.faults
     assert minimized.case.source == ScheduleSource()
 
 
 def test_single_fault_reveals_that_deposed_leader_is_obeyed(monkeypatch: pytest.MonkeyPatch) -> None:
     """The search stops at its first failure, which may need two faults, although this one is enough."""
-    case = replace(REMOVE, hits=(PlannedFault.parse("8:during:partition@kube-ovn-control-plane"),))
+    case = replace(REMOVE, planned_faults=(PlannedFault.parse("8:during:partition@kube-ovn-control-plane"),))
     assert not single_run.run(case).has_failed
     mutants.deposed_leader_is_obeyed(monkeypatch)
     assert violates("S1")(single_run.run(case))

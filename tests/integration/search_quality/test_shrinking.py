@@ -38,10 +38,14 @@ MAX_SHRINK_RUNS = {
 
 @pytest.mark.parametrize("mutation", mark_cases(MAX_SHRINK_RUNS, pytest.mark.unsampled, "drop ScaleIn(ovn-central, 2)"))
 def test_shrinking_removes_all_faults_that_mutant_does_not_need_to_fail(mutation: str) -> None:
-    failed = single_run.run(replace(CASE, mutation=mutation, hits=NOISE))
+    failed = single_run.run(replace(CASE, mutation=mutation, planned_faults=NOISE))
     assert failed.has_failed
     minimized = shrink.shrink(failed)
     assert minimized.is_complete
-    assert (minimized.case.hits, minimized.case.source, minimized.case.spec.spares) == ((), ScheduleSource(), 0)
+    assert (minimized.case.planned_faults, minimized.case.source, minimized.case.spec.spares) == (
+        (),
+        ScheduleSource(),
+        0,
+    )
     assert minimized.runs <= MAX_SHRINK_RUNS[mutation]
     assert compute_run_digests([minimized.case]) == [minimized.summary.digest], "another process ran it differently"

@@ -43,7 +43,9 @@ CONTROLS = Controls()
 
 def sample(cases: Sequence[Case]) -> list[Case]:
     """Return the first of the shuffled ``cases``, plus a case for each fault type that is always tested."""
-    required = [[case for case in cases if case.hits[0].trouble == name][:OF_EACH] for name in ALWAYS_TESTED]
+    required = [
+        [case for case in cases if case.planned_faults[0].fault_name == name][:OF_EACH] for name in ALWAYS_TESTED
+    ]
     return [*cases[:SAMPLE], *(case for group in required for case in group)]
 
 
@@ -67,11 +69,11 @@ def test_guarded_procedure_survives_any_single_fault(ovn_backend: str, plan_requ
     assert len(cases) > 500
     summaries = [CONTROLS.attribute_failure(single_run.run(sampled, ovn_backend)) for sampled in sample(cases)]
     bad = [
-        f"{summary.case.hits[0]}: {summary.verdict.value}: {summary.reasons[0]}"
+        f"{summary.case.planned_faults[0]}: {summary.verdict.value}: {summary.reasons[0]}"
         for summary in summaries
         if summary.has_failed
     ]
     assert bad == []
-    attributed = {summary.case.hits[0].trouble for summary in summaries if summary.verdict is Verdict.LAID}
+    attributed = {summary.case.planned_faults[0].fault_name for summary in summaries if summary.verdict is Verdict.LAID}
     assert attributed <= set(ATTRIBUTABLE_FAULTS)
     assert sum(summary.verdict is Verdict.DONE for summary in summaries) >= SAMPLE / 2, "too few runs completed"

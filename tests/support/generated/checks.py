@@ -70,13 +70,13 @@ def _to_case(name: str, verb: str, cluster) -> Case:
 
 def _plan(case: Case):
     with closing(open_lab(case)) as lab:
-        return build_plan(case.wanted, lab.view(), lab.files)
+        return build_plan(case.request, lab.view(), lab.files)
 
 
 def _generate_faults(seed: int, count: int, case: Case, step_count: int) -> list[str]:
     choices, faults = random.Random(f"faults {seed}"), []
     for fault in choices.sample(list(FAULTS.values()), count):
-        node = choices.choice(case.spec.node_names()) if fault.hands is None else ""
+        node = choices.choice(case.spec.node_names()) if fault.operator_fault is None else ""
         position = choices.choice((Position.BEFORE, Position.DURING, Position.AFTER))
         faults.append(str(PlannedFault(choices.randint(1, step_count), position, fault.name, node)))
     return faults
@@ -89,12 +89,12 @@ def _load_fault_cases(search: SearchCase, count: int) -> list[Case]:
         PlannedFault.parse, search.keep("faults", lambda: _generate_faults(search.seed, count, case, step_count))
     )
     # The plan may have become shorter since the state was stored.
-    return [replace(case, hits=(replace(fault, step=min(fault.step, step_count)),)) for fault in faults]
+    return [replace(case, planned_faults=(replace(fault, step=min(fault.step, step_count)),)) for fault in faults]
 
 
 def _assert_same_safety(first: RunSummary, second: RunSummary) -> None:
     """Check that two runs of the same case agree on safety and on passing. Otherwise one verdict is too good."""
-    details = (first.case.hits, first.case.pace, first.verdict, first.reasons, second.verdict, second.reasons)
+    details = (first.case.planned_faults, first.case.pace, first.verdict, first.reasons, second.verdict, second.reasons)
     assert (first.verdict is Verdict.UNSAFE) == (second.verdict is Verdict.UNSAFE), details
     assert first.has_failed == second.has_failed, details
 
@@ -117,7 +117,7 @@ def check_forked_runs_match_fresh_runs(search: SearchCase) -> str:
         fresh = single_run.run(case)
         _assert_same_safety(summary, fresh)
         is_same = replace(summary, cpu=0.0) == replace(fresh, cpu=0.0)
-        search.expect(is_same, f"the forked run differs from the fresh run with {case.hits[0]}")
+        search.expect(is_same, f"the forked run differs from the fresh run with {case.planned_faults[0]}")
     return "compared" if forked else "not forked"
 
 
@@ -141,7 +141,7 @@ def check_saved_plan_matches_function(search: SearchCase) -> str:
     case = replace(load_case(search), pace=_load_pace(search))
     saved = load(json.dumps(_plan(case).as_dict()), "plan.json")
     from_function = single_run.run(case)
-    from_file = single_run.run(replace(case, wanted=PlanRequest.from_fixed_plan(saved)))
+    from_file = single_run.run(replace(case, request=PlanRequest.from_fixed_plan(saved)))
     first, second = ((run.verdict, run.without, run.lowest) for run in (from_function, from_file))
     _assert_same_safety(from_function, from_file)
     search.expect(first == second, f"the function has the result {first}, but its saved plan has {second}")
@@ -153,12 +153,12 @@ def check_oracle_finds_nothing_in_passed_run(search: SearchCase) -> str:
     paced = replace(load_case(search), pace=_load_pace(search))
     for case in (paced, *_load_fault_cases(search, 2)):
         summary, seconds, lost = _run_with_oracle(case)
-        details = (case.hits, case.pace, summary.verdict, summary.reasons, summary.without, seconds)
+        details = (case.planned_faults, case.pace, summary.verdict, summary.reasons, summary.without, seconds)
         if summary.verdict is not Verdict.VOID:
             assert summary.verdict is Verdict.UNSAFE or not lost, details
             # A fault may exempt an outage, but the run must still report it.
             assert summary.has_failed or summary.without >= seconds - MEASUREMENT_ERROR, details
-        if not case.hits:
+        if not case.planned_faults:
             assert summary.verdict is Verdict.UNSAFE or not seconds, details
             outcomes.append("lost rows" if lost else "lost quorum" if seconds else "no loss")
     return outcomes[0]
@@ -168,7 +168,7 @@ def check_go_implies_quorum(search: SearchCase) -> str:
     case = load_case(search)
     versions = [word for pair in case.spec.versions.options().items() for word in pair]
     lab = ["--backend", "sim", "--members", str(case.spec.members), "--spares", "1", *versions]
-    check = ovnswap("check", *case.wanted.arguments, *lab)
+    check = ovnswap("check", *case.request.arguments, *lab)
     assert check.exit_code in (0, 3), check.output
     if check.exit_code:
         return "NO-GO"

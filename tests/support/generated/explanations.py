@@ -60,8 +60,8 @@ def _has_stopped(summary: RunSummary) -> bool:
 
 
 def _run(case: Case, plan: Plan, plan_steps: list[steps.Step]) -> RunSummary:
-    edited = replace(plan, procedure=case.wanted.procedure, steps=tuple(plan_steps))
-    return single_run.run(replace(case, wanted=PlanRequest.from_fixed_plan(edited)))
+    edited = replace(plan, procedure=case.request.procedure, steps=tuple(plan_steps))
+    return single_run.run(replace(case, request=PlanRequest.from_fixed_plan(edited)))
 
 
 def _find_effective_step(case: Case, plan: Plan, edited: list[steps.Step], whole: RunSummary) -> int | None:
@@ -79,7 +79,7 @@ def run_edited(seed: int) -> EditedRun | None:
     case, choices = build_case(seed), random.Random(f"one edit {seed}")
     with closing(open_lab(case)) as lab:
         view = lab.view()
-        plan = build_plan(replace(case.wanted, procedure="guarded", function=None), view, lab.files)
+        plan = build_plan(replace(case.request, procedure="guarded", function=None), view, lab.files)
     edited, kind, number = list(plan.steps), choices.choice(("delete", "move", "insert")), None
     step = procedures.choose_step(choices, view) if kind == "insert" else edited.pop(choices.randrange(len(edited)))
     if kind != "delete":

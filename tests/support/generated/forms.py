@@ -124,8 +124,8 @@ def generate(seed: int) -> Procedure:
 
 def to_steps(procedure: Procedure) -> tuple[list[steps.Step], PlannedFault]:
     """Return the procedure as steps, and its fault with the matching step number."""
-    hit = PlannedFault(1, Position.BEFORE, procedure.fault, procedure.target)
-    result: list[steps.Step] = [steps.Sleep(1 if procedure.after else _lead_time(hit))]
+    fault = PlannedFault(1, Position.BEFORE, procedure.fault, procedure.target)
+    result: list[steps.Step] = [steps.Sleep(1 if procedure.after else _lead_time(fault))]
     for number, operation in enumerate(procedure.operations, 1):
         node, address = operation.node, procedure.spec.address(operation.node)
         if operation.pause:
@@ -137,20 +137,20 @@ def to_steps(procedure: Procedure) -> tuple[list[steps.Step], PlannedFault]:
         else:
             result.append((steps.DeletePod if operation.action == "delete" else steps.Drain)(node, address))
         if number == procedure.after:
-            hit = PlannedFault(len(result), Position.DURING, procedure.fault, procedure.target)
+            fault = PlannedFault(len(result), Position.DURING, procedure.fault, procedure.target)
         if operation.action == "kick":
             result.append(steps.Sleep(COMMIT_SECONDS))
-    return result, hit
+    return result, fault
 
 
 def to_commands(procedure: Procedure) -> tuple[list[str], PlannedFault]:
     """Return the procedure as shell commands, and its fault with the matching change number."""
     commands = [HELPERS.replace("FOLLOWERS", str(procedure.spec.members - 1))]
-    hit, changes = PlannedFault(0, Position.BEFORE, procedure.fault, procedure.target), 0
+    fault, changes = PlannedFault(0, Position.BEFORE, procedure.fault, procedure.target), 0
     for number, operation in enumerate(procedure.operations, 1):
         node, address = operation.node, procedure.spec.address(operation.node)
         if number == procedure.after:
-            hit = PlannedFault(changes + 1, Position.AFTER, procedure.fault, procedure.target)
+            fault = PlannedFault(changes + 1, Position.AFTER, procedure.fault, procedure.target)
         if operation.pause:
             commands.append(f"sleep {operation.pause}")
         if operation.is_checked:
@@ -164,7 +164,7 @@ def to_commands(procedure: Procedure) -> tuple[list[str], PlannedFault]:
             server = f"""$(kubectl ko nb status | grep -F ' at tcp:[{address}]:' | awk '{{print $1}}')"""
             commands += [f"kubectl ko nb kick {server}", f"sleep {COMMIT_SECONDS}"]
         changes += 2 if operation.action == "drain" else 1  # A drain cordons the node and then deletes the pod.
-    return commands, hit
+    return commands, fault
 
 
 @contextmanager
@@ -185,12 +185,12 @@ def record_actions() -> Iterator[list[Action]]:
 
 def run_forms(procedure: Procedure, directory: Path) -> dict[str, FormRun]:
     spec = procedure.spec
-    plan_steps, hit = to_steps(procedure)
+    plan_steps, fault = to_steps(procedure)
     plan = Plan(ProcedureName.RUNBOOK, PlanVerb.LOOK, None, None, tuple(plan_steps))
     with record_actions() as actions:
-        summary = single_run.run(Case(PlanRequest(plan.procedure, plan.verb, "", given=plan), spec, (hit,)))
+        summary = single_run.run(Case(PlanRequest(plan.procedure, plan.verb, "", given=plan), spec, (fault,)))
     runs = {"python": FormRun(summary, actions)}
-    commands, hit = to_commands(procedure)
+    commands, fault = to_commands(procedure)
     texts = {
         "script.sh": "\n".join(["#!/bin/bash", *commands, ""]),
         "runbook.md": "# Maintenance\n" + "".join(f"\n```bash\n{command}\n```\n" for command in commands),
@@ -199,9 +199,9 @@ def run_forms(procedure: Procedure, directory: Path) -> dict[str, FormRun]:
         (directory / name).write_text(text)
         # With pauses, the commands of the runbook would meet another state of the cluster.
         with record_actions() as actions:
-            run = run_script(directory / name, spec, [hit], way=INTERPRETED, pace=0.0)
+            run = run_script(directory / name, spec, [fault], execution_method=INTERPRETED, pace=0.0)
         assert not run.refused, run.refused
-        runs[name] = FormRun(run.summary(Case(SCRIPT_REQUEST, spec, (hit,))), actions)
+        runs[name] = FormRun(run.summary(Case(SCRIPT_REQUEST, spec, (fault,))), actions)
     return runs
 
 

@@ -198,7 +198,7 @@ class _Trial:
 
     def run(self) -> list[str]:
         case = self._case
-        self._client.start(sparing=True)
+        self._client.start(skips_idle_writes=True)
         handlers = {Interruption.CTRL_C: self._ctrl_c, Interruption.KILL: self._kill, Interruption.PAUSE: self._pause}
         result = self._command.run(self._apply, handlers[case.interruption])
         assert self._command.step_title, f"the run did not reach the point:\n{result.output}"

@@ -12,7 +12,7 @@ class SynchronousProbe(WriteProbe):
 
     is_writing = False
 
-    def start(self, *, sparing=False):
+    def start(self, *, skips_idle_writes=False):
         self._started = self.now()
 
     def history(self):

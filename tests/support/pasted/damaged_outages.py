@@ -48,7 +48,7 @@ class Outage:
 
 def _write_rows(lab: Lab) -> None:
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30)
     client.stop()
     lab.sleep(5)

@@ -134,7 +134,7 @@ def _run_state(
     environment = create_environment(spec)
     lab = environment.lab
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30.0)
     before, names = client.history(), spec.node_names()
     faults = [inject_fault(environment, item, names, rng, outcome) for item in faults]

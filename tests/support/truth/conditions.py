@@ -24,7 +24,7 @@ class ClusterProblem:
     """A problem that the cluster really has.
 
     Attributes:
-        words: A finding reports the problem if it contains one of these strings. If empty, any finding does.
+        keywords: A finding reports the problem if it contains one of these strings. If empty, any finding does.
         shown_by: Alternative sets of outputs that reveal the problem. The outputs are ``leader``, ``nb-leader`` and
             ``follower`` (server statuses), ``pods``, ``nodes``, ``labels``, ``workloads`` and ``nb-storage-NODE``.
         forbids: Whether every membership change is unsafe, even if running the plan causes no visible damage.

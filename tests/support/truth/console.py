@@ -111,7 +111,7 @@ class ExtendedShell(OperatorShell):
 
         codes = [0]
 
-        async def said(*words: str, without: tuple[str, ...] = ()) -> str:
+        async def run_kubectl(*words: str, without: tuple[str, ...] = ()) -> str:
             """Run kubectl with ``words`` and the current options, except those in ``without``. Return its output."""
             kept, out = (
                 [word for name, one in options.items() if name not in without for word in one.typed],
@@ -143,7 +143,7 @@ class ExtendedShell(OperatorShell):
             case ["set", "image", workload, assignment]:
                 container, _, image = assignment.partition("=")
                 patch = {"spec": {"template": {"spec": {"containers": [{"name": container, "image": image}]}}}}
-                call.say(await said("patch", workload, "-p", json.dumps(patch)))
+                call.say(await run_kubectl("patch", workload, "-p", json.dumps(patch)))
             case ["rollout", "undo", workload]:
                 Kubectl(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:
@@ -164,31 +164,36 @@ class ExtendedShell(OperatorShell):
                 call.say("".join(lab.notes[-1:]))
                 return int(not lab.notes and "ignore-not-found" not in options)
             case ["annotate", "pod", *changes] if "selector" in options:
-                for pod in (await said("get", "pod", "-o", "name", without=("overwrite",))).split():
-                    call.say(await said("annotate", pod, *changes, without=("selector",)))
+                for pod in (await run_kubectl("get", "pod", "-o", "name", without=("overwrite",))).split():
+                    call.say(await run_kubectl("annotate", pod, *changes, without=("selector",)))
             case ["get", *_] if "watch" in options:
                 lab.sleep(WATCH_SECONDS)
             case ["get", *_] if form == f"go-template={NODE_LABEL_TEMPLATE}":
                 call.say("{}={} ".format(*lab.label))
             case ["get", *_] if re.match(r"jsonpath=[^{]", form):
-                call.say(await said(*names, "-o", form.replace("=", '={""}', 1), without=("output",)))
+                call.say(await run_kubectl(*names, "-o", form.replace("=", '={""}', 1), without=("output",)))
             case ["get", *_] if form == "yaml":
-                data = json.loads(await said(*names, "-o", "json", without=("output",)))
+                data = json.loads(await run_kubectl(*names, "-o", "json", without=("output",)))
                 text = yaml.dump(data, Dumper=yaml.CSafeDumper, width=1000)
                 call.say(re.sub(r"""(?m)(?<= )'([^'"\\\n]*)'$""", r'"\1"', text))  # kubectl uses double quotes.
             case ["get", kinds] if "," in kinds and form.startswith("json"):
-                lists = [await said("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
+                lists = [await run_kubectl("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
                 call.say(
                     format_objects(form, [one for text in lists for one in json.loads(text)["items"]], single=False)
                 )
             case ["get", first, *others] if "/" in first and others and not form:
                 call.say(
-                    "".join([await said("get", first), *[await said("get", one, "--no-headers") for one in others]])
+                    "".join(
+                        [
+                            await run_kubectl("get", first),
+                            *[await run_kubectl("get", one, "--no-headers") for one in others],
+                        ]
+                    )
                 )
             case ["get", *_] if "show-labels" in options:
-                items = json.loads(await said(*names, "-o", "json", without=("output", "show-labels")))["items"]
+                items = json.loads(await run_kubectl(*names, "-o", "json", without=("output", "show-labels")))["items"]
                 labels = (",".join(map("=".join, sorted(one["metadata"]["labels"].items()))) for one in items)
-                rows = (await said(*names, without=("show-labels",))).splitlines()
+                rows = (await run_kubectl(*names, without=("show-labels",))).splitlines()
                 width = max(map(len, rows)) + GAP
                 call.say("".join(f"{row:{width}}{last}\n" for row, last in zip(rows, ("LABELS", *labels), strict=True)))
             case _:

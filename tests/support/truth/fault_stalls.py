@@ -55,7 +55,9 @@ CHANGES = {
 }
 """The changes, by name. None has fewer than three members, because two members cannot tolerate any failure."""
 
-NODE_FAULTS = tuple(name for name, fault in FAULTS.items() if fault.hands is None and not fault.loses_stored_data)
+NODE_FAULTS = tuple(
+    name for name, fault in FAULTS.items() if fault.operator_fault is None and not fault.loses_stored_data
+)
 """The faults of a node. A lost disk is left out, because its stall can last until the operator repairs the member."""
 
 
@@ -78,7 +80,9 @@ def build_case(change: str, at: str) -> Case:
 
 
 def _add_fault(change: Case, at: str) -> Case:
-    return replace(change, wanted=replace(change.wanted, fewest_restarts=True), hits=(PlannedFault.parse(at),))
+    return replace(
+        change, request=replace(change.request, fewest_restarts=True), planned_faults=(PlannedFault.parse(at),)
+    )
 
 
 def load_case(state: Mapping[str, Any]) -> Case:
@@ -104,10 +108,10 @@ def describe_excess(case: Case) -> str | None:
     stall = max(single_run.run(case).stalls)
     if stall <= MARGIN:
         return None
-    excess = stall - measure_idle_stall(case.spec.versions, case.hits[0].trouble)
+    excess = stall - measure_idle_stall(case.spec.versions, case.planned_faults[0].fault_name)
     if excess <= MARGIN:
         return None
-    return f"{case.hits[0].trouble}: {excess:.0f} s longer than idle; {describe_circumstances(case)}"
+    return f"{case.planned_faults[0].fault_name}: {excess:.0f} s longer than idle; {describe_circumstances(case)}"
 
 
 class _ViewLog(RunRecorder):
@@ -134,11 +138,11 @@ def describe_circumstances(case: Case) -> str:
     with closing(open_lab(case, "sim", tape)) as lab:
         run = single_run.RehearsalRun(case, lab, tape, log)
         run.execute()
-        exits = [action for action in lab.told() if action.kind is CheckerActionKind.EXIT]
+        exits = [action for action in lab.list_events() if action.kind is CheckerActionKind.EXIT]
     assert run.history is not None
     stalls = (stall for database in DATABASES for stall in run.history.stalls(database, MARGIN))
     start, end = max(stalls, key=lambda stall: stall[1] - stall[0])
-    fault_at, node = log.fault_times[0], case.hits[0].node
+    fault_at, node = log.fault_times[0], case.planned_faults[0].node
     before = [view for view in log.views if view.at <= fault_at][-1]
     during = [view for view in log.views if start <= view.at <= end]
 

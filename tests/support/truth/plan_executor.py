@@ -146,7 +146,7 @@ def measure_damage(
     watch = Watch(lab, dying)
     healthy = {database: health.live_hosts(lab.view(), database) for database in DATABASES}
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     stopped = ""
     try:
         work()

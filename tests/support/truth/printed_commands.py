@@ -40,7 +40,7 @@ def create_environment(
 
 def write_rows(lab: Lab) -> None:
     client = lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(30.0)
     client.stop()
 

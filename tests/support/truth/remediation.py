@@ -117,7 +117,7 @@ class RemediationOperator:
         node = arguments[0] if arguments and not arguments[0].startswith("--") else ""
         node = dict(pairwise(arguments)).get("--copy", node)
         request = PlanRequest(
-            "guarded", verb, node, spare, accept_stall=True, gone=gone, mend="--reconcile" in arguments
+            "guarded", verb, node, spare, accept_stall=True, gone=gone, reconcile="--reconcile" in arguments
         )
         view = self.lab.view()
         try:
@@ -127,7 +127,7 @@ class RemediationOperator:
         if plan.refusals:
             raise Stopped(f"{request.description}: {plan.refusals[0].id}: {plan.refusals[0].seen}")
         self.stalls |= any(isinstance(step, RollNextPod) and step.accept_stall for step in plan.steps)
-        if verb in ("repair", "recover") or request.mend:  # Other tests run the scripts of these plans.
+        if verb in ("repair", "recover") or request.reconcile:  # Other tests run the scripts of these plans.
             try:
                 Runner(self.lab, plan).run()
             except StepFailed as error:

@@ -80,7 +80,7 @@ class Trial:
         self._settings = self._read_settings()
         self.seconds_without_quorum = 0
         self._client = self.lab.client()
-        self._client.start(sparing=True)
+        self._client.start(skips_idle_writes=True)
         self._pods_while_paused: set[str] = set()
         self._sample_quorum()
 

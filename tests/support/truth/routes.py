@@ -203,7 +203,7 @@ def measure(route: str, scenario: Scenario, spec: ClusterSpec = SPEC, verb: str 
         plan = build_plan(PlanRequest("guarded", verb, *nodes), view, lab.files)
         assert not plan.refusals, plan.refusals
         client, watch = lab.client(), Watch(lab)
-        client.start(sparing=True)
+        client.start(skips_idle_writes=True)
         lab.watches.clear()  # These are called only during lab.sleep, so use the cluster's timers instead.
         _repeat(lab, watch.check)
         _schedule(lab, scenario)

@@ -192,7 +192,11 @@ def _after_random_fault(number: int, lab: Lab, draw: RandomChoices) -> Situation
     names = FAULTS_OF_0_6 if draw.search is None else tuple(FAULTS)
     fault = draw.choice(
         "trouble",
-        [candidate for candidate in map(get_fault, names) if candidate.hands is None and candidate.setup_fault is None],
+        [
+            candidate
+            for candidate in map(get_fault, names)
+            if candidate.operator_fault is None and candidate.setup_fault is None
+        ],
     )
     member_names = members(lab)
     nodes = draw.sample("victims", member_names, 2 if fault.name == "bridge" else 1)

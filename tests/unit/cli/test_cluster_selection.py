@@ -178,11 +178,11 @@ def test_stdin_check_waits_for_slow_pipe(monkeypatch: pytest.MonkeyPatch) -> Non
     reads, writes = os.pipe()
     notices: list[str] = []
 
-    def told(message: str) -> None:
+    def record_message(message: str) -> None:
         notices.append(message)
         threading.Thread(target=lambda: os.write(writes, b"NAME")).start()
 
-    monkeypatch.setattr(stdin, "print_message", told)
+    monkeypatch.setattr(stdin, "print_message", record_message)
     with open(reads, encoding="utf-8") as stream, open(writes, "wb"):
         monkeypatch.setattr(sys, "stdin", stream)
         assert stdin.has_input()

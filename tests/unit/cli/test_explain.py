@@ -49,7 +49,7 @@ def test_explain_lists_faults() -> None:
     assert [line.split()[0] for line in lines] == list(SELECTABLE_FAULTS | INITIAL_FAULTS)
     initial_only = {line.split()[0] for line in lines if "--initial-fault" in line}
     assert initial_only == set(INITIAL_FAULTS) - set(SELECTABLE_FAULTS)
-    assert SELECTABLE_FAULTS["node-loss"].words[:20] in lines[list(SELECTABLE_FAULTS).index("node-loss")]
+    assert SELECTABLE_FAULTS["node-loss"].description[:20] in lines[list(SELECTABLE_FAULTS).index("node-loss")]
 
 
 def test_explain_suggests_closest_id_for_typo() -> None:

@@ -67,7 +67,7 @@ def test_at_option_accepts_alias_for_node_role(alias: str, role: str) -> None:
         result = ovnswap("rehearse", "replace", NODE, "--with", SPARE, "--at", f"3:before:crash@{alias}")
 
     assert result.exit_code == ExitCode.INTERRUPTED
-    assert [fault.node for fault in run.call_args.args[0].hits] == [role]
+    assert [fault.node for fault in run.call_args.args[0].planned_faults] == [role]
 
 
 @pytest.mark.parametrize(("name", "sent"), [("clear", "mend"), ("crash", "crash")])

@@ -51,8 +51,10 @@ FAILING_REHEARSAL += ("--kubernetes", "1.20", "--kube-ovn", "v1.13.15", "--ovs",
 @pytest.fixture(scope="module")
 def failing_report() -> str:
     """Return the report of a rehearsal that wipes a member while a rollout has stopped another member."""
-    hits = (PlannedFault.parse("11:during:wipe@kube-ovn-control-plane2"),)
-    with mock.patch.object(single_faults, "single_faults", lambda case, *_: [replace(case, hits=hits)]):
+    planned_faults = (PlannedFault.parse("11:during:wipe@kube-ovn-control-plane2"),)
+    with mock.patch.object(
+        single_faults, "single_faults", lambda case, *_: [replace(case, planned_faults=planned_faults)]
+    ):
         result = ovnswap(*FAILING_REHEARSAL)
     assert result.exit_code == 1
     return result.stdout
@@ -80,7 +82,7 @@ def test_replay_command_reproduces_failure_trace(failing_report: str) -> None:
     assert switch_restarts.split()[0] == "ovs-ovn:"
     assert explanation
     assert all(f"  {line}" in failing_report.splitlines() for line in explanation.splitlines())
-    assert any(catalogue.get_fault("wipe").words in event for event in trace)
+    assert any(catalogue.get_fault("wipe").description in event for event in trace)
 
 
 def failure_traces(text: str) -> list[tuple[list[str], str]]:
@@ -143,7 +145,7 @@ def test_schedules_option_multiplies_number_of_runs(
 def test_at_option_prints_event_log_of_passing_run() -> None:
     result = ovnswap(*REMOVE, "--at", f"9:during:crash@{FIRST}")
     assert result.exit_code == 0, result.stderr
-    assert catalogue.get_fault("crash").words in result.stdout
+    assert catalogue.get_fault("crash").description in result.stdout
     assert result.stdout.rstrip().endswith("outcome: done")
 
 

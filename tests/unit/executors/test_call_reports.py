@@ -20,18 +20,18 @@ SPEC = ClusterSpec(versions=V1_16_2)
 NODE = SPEC.node_names()[2]
 UNREPORTED = {
     "they only read": """
-        ask backup check_conversion check_files configuration copies felt file_damage files fired identity list_logs
-        list_port_owners now pod_stops previous_log query_ports raft_events rollout_status rows rows_aside status
-        last_file_check_error query_server status_text told verify_files watch_quorum watch_switches
-        connect_as_client probe_client_ports
+        ask backup check_conversion check_files configuration connect_as_client copies count_fault_effects file_damage
+        files fired identity last_file_check_error list_events list_logs list_port_owners now pod_stops previous_log
+        probe_client_ports query_ports query_server raft_events rollout_status rows rows_aside status status_text
+        verify_files watch_quorum watch_switches
     """,
     "they manage the lab, its lock or its clock": """
-        acquire at_next_election check_can_change client close dry_run guard leftovers overhear
-        release_lock require reset_time_origin where
+        acquire at_next_election check_can_change client close dry_run guard leftovers release_lock require
+        reset_time_origin subscribe_to_messages where
     """,
     "they prepare a cluster before a run": "choose_leader readdress retry_write",
     "no property depends on which ovn-northd is active": "control_northd reconnect_sb_clients",
-    "it only calls pause, which is reported": "pause_held_rollout",
+    "it only calls pause, which is reported": "pause_delayed_rollout",
     "it is the transport of reported methods, and is not part of the executor interface": "send_command",
 }
 

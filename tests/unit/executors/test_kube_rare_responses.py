@@ -185,7 +185,7 @@ def test_roll_step_suggests_scaling_up_for_member_without_pod_only_if_node_is_re
     view = with_central_pods(view, (pod for pod in view.pods_of(CENTRAL) if pod.node != THIRD))
     view = replace(view, nodes=tuple(replace(item, ready=is_up) if item.name == THIRD else item for item in view.nodes))
     with pytest.raises(StepFailed, match=f"{THIRD}.*kubectl scale .*--replicas=3") if is_up else nullcontext():
-        RollNextPod(1, 3).tend(lab, view)
+        RollNextPod(1, 3).while_waiting(lab, view)
 
 
 def test_predicted_view_has_no_replicas_after_stop_and_unready_pod_after_scale_up(lab) -> None:

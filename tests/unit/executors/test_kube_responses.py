@@ -137,7 +137,7 @@ def test_client_corrects_clock_skew_above_two_seconds(api, ahead, skew):
 
 
 @pytest.mark.parametrize(
-    ("status", "changed", "error", "seconds", "words"),
+    ("status", "changed", "error", "seconds", "message"),
     [
         (503, False, OvnswapError, 3, "read pod: No (nothing was changed)"),
         (503, True, StepFailed, 45, "earlier changes remain"),
@@ -148,13 +148,13 @@ def test_client_corrects_clock_skew_above_two_seconds(api, ahead, skew):
     ],
 )
 def test_read_retries_unavailable_api_server_for_longer_once_change_was_sent(
-    api, status, changed, error, seconds, words
+    api, status, changed, error, seconds, message
 ):
     api.answers, api.has_sent_change = [api_error(status)], changed
     with pytest.raises(OvnswapError) as raised:
         api.read("core", "read_namespaced_pod")
     assert (raised.type, sum(api.clock), len(api.notifications)) == (error, seconds, bool(seconds))
-    assert words in str(raised.value)
+    assert message in str(raised.value)
 
 
 def test_read_stops_retrying_after_one_timeout_until_api_server_responds_again(api):
@@ -167,14 +167,14 @@ def test_read_stops_retrying_after_one_timeout_until_api_server_responds_again(a
     assert waited == [3, 0, 0, 3]
 
 
-@pytest.mark.parametrize(("readable", "words"), [((), "forbidden"), (("kube-ovn",), "ovn-central not found")])
-def test_discovery_reports_forbidden_instead_of_not_found_if_no_namespace_is_readable(readable, words):
+@pytest.mark.parametrize(("readable", "message"), [((), "forbidden"), (("kube-ovn",), "ovn-central not found")])
+def test_discovery_reports_forbidden_instead_of_not_found_if_no_namespace_is_readable(readable, message):
     def read(_api, _method, namespace=None, **_options):
         if namespace not in readable:
             raise Refused("forbidden")
         return {"items": []}
 
-    with pytest.raises(Refused, match=words):
+    with pytest.raises(Refused, match=message):
         discovery.find(SimpleNamespace(read=read, request=lambda *_, **_options: {"items": []}), "uid", None)
 
 

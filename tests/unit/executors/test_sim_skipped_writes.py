@@ -1,4 +1,4 @@
-"""Check that the simulated client's ``sparing`` mode skips only writes that could not reveal a problem."""
+"""Check that ``skips_idle_writes`` skips only writes that could not reveal a problem."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ NB, SB = DATABASES
 FIRST = "kube-ovn-control-plane"
 
 
-def run_client(*faults: FaultKind, sparing: bool, seed: int | None = None) -> History:
+def run_client(*faults: FaultKind, skips_idle_writes: bool, seed: int | None = None) -> History:
     """Return the client's history for 20 fault-free seconds, then 60 seconds with ``faults`` on the leader."""
     executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1), Tape(seed=seed))
-    executor.client().start(sparing=sparing)
+    executor.client().start(skips_idle_writes=skips_idle_writes)
     executor.sleep(20.0)
     for kind in faults:
         executor.inject(Fault(kind, (FIRST,)))
@@ -30,7 +30,7 @@ def run_client(*faults: FaultKind, sparing: bool, seed: int | None = None) -> Hi
 
 
 def test_write_skipping_omits_most_writes_without_increasing_measured_stall() -> None:
-    full, sparse = run_client(sparing=False), run_client(sparing=True)
+    full, sparse = run_client(skips_idle_writes=False), run_client(skips_idle_writes=True)
     assert len(full.acknowledged(NB)) > 70
     assert 5 < len(sparse.acknowledged(NB)) < 20
     assert len(sparse.acknowledged(NB)) + len(sparse.rests) >= len(full.acknowledged(NB)) - 1
@@ -41,27 +41,27 @@ def test_write_skipping_omits_most_writes_without_increasing_measured_stall() ->
 @pytest.mark.parametrize("kind", [FaultKind.CRASH, FaultKind.PAUSE, FaultKind.NODE_DOWN, FaultKind.PARTITION])
 def test_write_skipping_measures_same_stall_after_leader_loss(kind: FaultKind) -> None:
     """The tolerance covers the time since the last heartbeat, which varies by up to a third of the election timer."""
-    full, sparse = run_client(kind, sparing=False), run_client(kind, sparing=True)
+    full, sparse = run_client(kind, skips_idle_writes=False), run_client(kind, skips_idle_writes=True)
     assert full.longest_stall(NB) > 2.0
     assert sparse.longest_stall(NB) == pytest.approx(full.longest_stall(NB), abs=1.5)
 
 
 @pytest.mark.parametrize("kind", [FaultKind.DISK_FULL, FaultKind.SLOW_DISK, FaultKind.FORGET, FaultKind.DELAY])
 def test_client_skips_no_writes_during_disk_or_network_fault(kind: FaultKind) -> None:
-    sparse = run_client(kind, sparing=True)
+    sparse = run_client(kind, skips_idle_writes=True)
     assert sparse.rests
     assert max(sparse.rests)[0] < sparse.started + 21.0
 
 
 def test_client_skips_no_writes_if_simulator_timing_is_random() -> None:
-    assert not run_client(sparing=True, seed=7).rests
+    assert not run_client(skips_idle_writes=True, seed=7).rests
 
 
 @pytest.mark.parametrize("kind", [FaultKind.DELAY, FaultKind.SLOW_DISK])
 def test_write_skipping_reports_no_false_stall_after_slow_writes_end(kind: FaultKind) -> None:
     """The latency measured during the fault must not be applied to the writes that are skipped afterwards."""
     executor = SimulatedExecutor(ClusterSpec(members=3, versions=V1_13_OVS_3_1))
-    executor.client().start(sparing=True)
+    executor.client().start(skips_idle_writes=True)
     executor.sleep(20.0)
     executor.inject(Fault(kind, executor.spec.node_names()[:3]))
     executor.sleep(20.0)

@@ -52,8 +52,8 @@ def test_late_quorum_loss_is_exempt_only_if_foreign_rollout_stops_servers(
 def test_replacement_is_not_blamed_for_installer_rollout_that_second_cluster_delays() -> None:
     case = Case(PlanRequest("guarded", "replace", FIRST, NEW), ClusterSpec(spares=1, versions=V1_16_2))
     with closing(open_lab(case)) as lab:
-        last_step = len(build_plan(case.wanted, lab.view(), lab.files).steps)
-    run = single_run.run(Case(case.wanted, case.spec, (PlannedFault(last_step, Position.BEFORE, "reinstall"),)))
+        last_step = len(build_plan(case.request, lab.view(), lab.files).steps)
+    run = single_run.run(Case(case.request, case.spec, (PlannedFault(last_step, Position.BEFORE, "reinstall"),)))
     assert "S15" in violated_invariants(run)
     assert "P2" not in violated_invariants(run)
     assert not Controls().attribute_failure(run).has_failed

@@ -160,7 +160,7 @@ def kick_leader_with_only_copy() -> list[str]:
 
 def join_through(remotes: tuple[str, ...], world: RunContext | None = None) -> list[str]:
     empty = FileContents(None, 0, 0, {}, (), 0, None, 0)
-    return Files(world).open(D, empty, joining=True, remotes=remotes).words
+    return Files(world).open(D, empty, joining=True, remotes=remotes).messages
 
 
 def rejoin_next_to_stale_member(world: RunContext | None = None) -> list[str]:
@@ -172,7 +172,7 @@ def rejoin_next_to_stale_member(world: RunContext | None = None) -> list[str]:
     files.monitor.record_raft_events(
         [RaftEvent(9.0, source, FileOpened(address(C), True, (address(A), address(B)), empty))]
     )
-    return files.words
+    return files.messages
 
 
 def replacement_context() -> RunContext:
@@ -208,7 +208,7 @@ def fail_check_cluster() -> list[str]:
 
 
 def write_log_with_gap() -> list[str]:
-    return Files().write(A, EntryAppended(9, 1, "x")).words
+    return Files().write(A, EntryAppended(9, 1, "x")).messages
 
 
 def delete_last_copy() -> list[str]:
@@ -333,7 +333,7 @@ CASES: list[tuple[str, Callable[[], list[str]], tuple[object, ...]]] = [
     ),
     ("M1", write_log_with_gap, ("entry 9", 2)),
     ("M1", fail_check_cluster, ("check-cluster", "nb.db: record 7 is odd")),
-    ("M2", lambda: RunBuilder(RunContext(hits=[False])).at_end(healthy(3)), ("fault",)),
+    ("M2", lambda: RunBuilder(RunContext(fault_effects=[False])).at_end(healthy(3)), ("fault",)),
 ]
 
 

@@ -207,7 +207,7 @@ def test_stopping_two_members_fails_once_initial_outage_has_ended(cluster):
 
 # -- Faults of the operator, and other actors --
 
-each_operator_fault = pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.hands])
+each_operator_fault = pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.operator_fault])
 
 
 REPLACEMENT = Case(PlanRequest("guarded", "replace", C, D), replace(SPEC, spares=1))
@@ -231,14 +231,14 @@ def test_stopping_all_members_fails_after_operator_fault(name):
     with closing(create_cluster("sim", REPLACEMENT.spec)) as lab:
         plan = procedures.guarded.replace(lab.view(), C, D)
     plan = replace(plan, steps=(*plan.steps[:16], steps.Sleep(2), DeleteAllPods(()), steps.Sleep(10), *plan.steps[16:]))
-    request = replace(REPLACEMENT.wanted, given=plan)
-    summary = single_run.run(replace(REPLACEMENT, wanted=request, hits=(plan_operator_fault(name),)))
+    request = replace(REPLACEMENT.request, given=plan)
+    summary = single_run.run(replace(REPLACEMENT, request=request, planned_faults=(plan_operator_fault(name),)))
     assert "P2" in {violation.invariant for violation in summary.violations}, summary.reasons
 
 
 @each_operator_fault
 def test_guarded_replacement_is_not_blamed_for_operator_fault(name):
-    summary = single_run.run(replace(REPLACEMENT, hits=(plan_operator_fault(name),)))
+    summary = single_run.run(replace(REPLACEMENT, planned_faults=(plan_operator_fault(name),)))
     assert summary.verdict is not single_run.Verdict.VOID
     assert not {violation.invariant for violation in summary.violations} & {"P1", "P2"}
 
@@ -247,7 +247,10 @@ def test_foreign_rollout_stays_exempt_if_lost_node_delays_it():
     with closing(create_cluster("sim", SPEC)) as lab:
         plan = procedures.guarded.remove(lab.view(), C)
     resume = max(number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.ResumeRollout))
-    hits = (PlannedFault(resume, Position.AFTER, "template"), PlannedFault(resume, Position.AFTER, "node-loss", A))
-    summary = single_run.run(Case(PlanRequest("guarded", "remove", C), SPEC, hits))
+    planned_faults = (
+        PlannedFault(resume, Position.AFTER, "template"),
+        PlannedFault(resume, Position.AFTER, "node-loss", A),
+    )
+    summary = single_run.run(Case(PlanRequest("guarded", "remove", C), SPEC, planned_faults))
     assert summary.without > 180
     assert "P2" not in {violation.invariant for violation in summary.violations}

@@ -62,7 +62,7 @@ def build_healthy_history(*, ordered: bool = True) -> Files:
 
 @pytest.mark.parametrize("ordered", [True, False])
 def test_healthy_history_has_no_violations(ordered: bool) -> None:
-    assert build_healthy_history(ordered=ordered).words == []
+    assert build_healthy_history(ordered=ordered).messages == []
 
 
 def two_leaders_in_one_term() -> Files:
@@ -224,7 +224,7 @@ CASES: list[tuple[str, Callable[[], Files], tuple[object, ...]]] = [
 def test_invariant_detects_violation_in_raft_history(
     invariant: str, history: Callable[[], Files], data: tuple[object, ...]
 ) -> None:
-    messages = history().words
+    messages = history().messages
     assert any(message.startswith(invariant + ":") and mentions(message, *data) for message in messages), messages
 
 
@@ -233,7 +233,7 @@ def test_leader_may_append_next_change_in_record_that_commits_previous_one() -> 
     for sid in (B, C):
         files.write(sid, EntryAppended(3, 1, None, servers(A, B, C, D)))
     files.write(A, EntryAppended(4, 1, None, servers(A, B, C)), EntriesCommitted(3))
-    assert files.words == []
+    assert files.messages == []
 
 
 def test_bootstrap_is_allowed_after_all_servers_have_stopped() -> None:
@@ -241,13 +241,13 @@ def test_bootstrap_is_allowed_after_all_servers_have_stopped() -> None:
     for sid in (A, B, C):
         files.write(sid, ProcessExited((), 1, None))
     files.open(D, contents(cid=OTHER_CID, members=servers(D)))
-    assert files.words == []
+    assert files.messages == []
 
 
 def test_raft_state_lost_to_disk_fault_is_not_reported() -> None:
     files = Files(RunContext(forgetful={"three"})).write(C, TermRecorded(5, B), ProcessExited((), 5, B))
     files.open(C, contents(EntryAppended(2, 1), commit=2, term=1)).write(C, TermRecorded(5, A))
-    assert files.words == []
+    assert files.messages == []
 
 
 def test_nb_and_sb_are_checked_independently() -> None:
@@ -255,7 +255,7 @@ def test_nb_and_sb_are_checked_independently() -> None:
     sb = EventSource(Database.SB, "two", B)
     file_contents = contents(EntryAppended(2, 1), cid=OTHER_CID, commit=2, led=((1, B),))
     files.monitor.record_raft_events([RaftEvent(9.0, sb, FileOpened(address(B), False, (), file_contents))])
-    assert files.words == []
+    assert files.messages == []
 
 
 # -- detection from cluster/status alone, without access to the files --------------------------------------------------

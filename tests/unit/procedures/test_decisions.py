@@ -110,7 +110,7 @@ def evaluate_step(written, method, scenes):
     if method in ("act", "tend", "act_on_an_old_look"):
         executor = ScriptedExecutor(scenes[method == "act_on_an_old_look" :])
         try:
-            reply = getattr(step, method.partition("_")[0])(executor, view)
+            reply = (step.while_waiting if method == "tend" else step.act)(executor, view)
         except OvnswapError as error:
             return [*executor.done, format_result(error)]
         except WaitTimeout:
@@ -159,12 +159,13 @@ REQUEST_PARSER.add_argument("--copy", default="")
 REQUEST_PARSER.add_argument("--gone", action="append", default=[])
 REQUEST_PARSER.add_argument("--agents-at-once", dest="at_once", type=int, default=0)
 REQUEST_PARSER.add_argument("--procedure", default="guarded")
-for flag in ("--accept-stall", "--mend", "--from-kubernetes"):
+REQUEST_PARSER.add_argument("--mend", dest="reconcile", action="store_true")
+for flag in ("--accept-stall", "--from-kubernetes"):
     REQUEST_PARSER.add_argument(flag, action="store_true")
 
 
-def parse_request(words):
-    values_by_name = vars(REQUEST_PARSER.parse_args(re.sub(r"@(\w)", lambda result: AT[result[1]], words).split()))
+def parse_request(arguments):
+    values_by_name = vars(REQUEST_PARSER.parse_args(re.sub(r"@(\w)", lambda result: AT[result[1]], arguments).split()))
     return PlanRequest(
         **{
             "node": values_by_name.pop("node") + values_by_name.pop("copy"),
@@ -204,10 +205,10 @@ PARTS = {
 """Formatters for the parts of a plan. Any other part name is treated as a check ID."""
 
 
-def evaluate_plan(part, words, scene):
+def evaluate_plan(part, arguments, scene):
     try:
         plan = (remedies.build_plan_with_remedies if part == "advice" else build_plan)(
-            parse_request(words), scene.view, scene.files
+            parse_request(arguments), scene.view, scene.files
         )
     except OvnswapError as error:
         return [format_result(error)]

@@ -258,8 +258,8 @@ def test_clear_files_step_clears_unreadable_directory_only_if_node_is_up() -> No
         def files(self, node: str) -> NodeFiles:
             return NodeFiles(node, () if cleared else None)
 
-        def wait(self, _condition, seconds: float, words: str) -> NodeFiles:
-            raise WaitTimeout(words, seconds)
+        def wait(self, _condition, seconds: float, description: str) -> NodeFiles:
+            raise WaitTimeout(description, seconds)
 
         def remove_directory(self, node: str) -> Reply:
             cleared.append(node)
@@ -662,7 +662,7 @@ def test_rollout_step_fails_if_node_label_changes_during_run(node: str, label: s
     assert problem.fatal
     assert problem.todo.startswith(f"kubectl label node {node} {LABEL[0]}{'-' if label else '=' + LABEL[1]}, then")
     with pytest.raises(StepFailed, match="the label"):
-        RollNextPod(1, 3).tend(StubExecutor(cluster), cluster.view())
+        RollNextPod(1, 3).while_waiting(StubExecutor(cluster), cluster.view())
 
 
 @pytest.mark.parametrize(("deleted", "fails"), [(C, True), (A, False)], ids=["old-node", "remaining-member"])
@@ -670,7 +670,7 @@ def test_rollout_step_fails_immediately_only_if_pod_of_old_node_was_deleted_earl
     cluster = healthy(3).rollout_halfway(AFTER, (deleted,)).label(C, None).crash(deleted)
     cluster.put_pod(cluster.pod_on(deleted).name, node=None, address=None, phase="Pending")
     with pytest.raises(StepFailed, match=C) if fails else nullcontext():
-        RollNextPod(1, 3, last=C).tend(StubExecutor(cluster), cluster.view())
+        RollNextPod(1, 3, last=C).while_waiting(StubExecutor(cluster), cluster.view())
 
 
 def test_rollout_step_is_blocked_if_pod_of_old_node_would_be_deleted_early() -> None:
@@ -957,7 +957,7 @@ def test_rollout_step_moves_leader_if_old_and_new_node_each_come_to_lead_one_dat
     step = RollNextPod(2, 4, last=C, apart=apart)
 
     def poll() -> bool:
-        step.tend(executor, executor.view())
+        step.while_waiting(executor, executor.view())
         return executor.now() > 3.0
 
     executor.wait(poll, 9.0, "the pod")

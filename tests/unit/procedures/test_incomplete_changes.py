@@ -30,7 +30,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.session import MonitoredExecutor
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 
 pytestmark = pytest.mark.slow
 
@@ -70,7 +70,7 @@ def choose_state(rng: random.Random) -> dict[str, Any]:
     return {"kubernetes_minor": minor, "members": count, "request": request, "events": events}
 
 
-def run_partially(lab: LabExecutor, wanted: PlanRequest, steps: int) -> None:
+def run_partially(lab: LabExecutor, request: PlanRequest, steps: int) -> None:
     """Run the plan and abandon it after ``steps`` mutating steps."""
     done = 0
 
@@ -81,7 +81,7 @@ def run_partially(lab: LabExecutor, wanted: PlanRequest, steps: int) -> None:
             raise Stopped
 
     with suppress(Stopped, OvnswapError, WaitTimeout):
-        Runner(lab, build_plan(wanted, lab.view(), lab.files), watch=watch).run()
+        Runner(lab, build_plan(request, lab.view(), lab.files), watch=watch).run()
 
 
 def run_stray_command(event: dict[str, Any], lab: LabExecutor, spec: ClusterSpec) -> None:
@@ -149,15 +149,19 @@ def find_state(number: int) -> dict[str, Any]:
     raise AssertionError("no such cluster")
 
 
-def find_allowed_plan(lab: LabExecutor, wanted: PlanRequest) -> Plan | None:
+def find_allowed_plan(lab: LabExecutor, request: PlanRequest) -> Plan | None:
     """Return the allowed plan that needs the fewest options, or None."""
-    rest = PlanRequest("guarded", "add", wanted.spare)  # This finishes a replacement whose old node is already removed.
-    verbs = (wanted, rest) if wanted.spare else (wanted,)
+    rest = PlanRequest(
+        "guarded", "add", request.spare
+    )  # This finishes a replacement whose old node is already removed.
+    verbs = (request, rest) if request.spare else (request,)
     for reconcile in (False, True):
         for candidate in verbs:
             for stall in (False, True):
                 with suppress(BadInput):
-                    plan = build_plan(replace(candidate, mend=reconcile, accept_stall=stall), lab.view(), lab.files)
+                    plan = build_plan(
+                        replace(candidate, reconcile=reconcile, accept_stall=stall), lab.view(), lab.files
+                    )
                     if not plan.refusals:
                         return plan
     return None
@@ -218,7 +222,9 @@ def test_removal_restarts_only_one_member_after_helm_reverts_node_ips() -> None:
 )
 def test_replacement_finishes_after_interference(fault: str, needs_reconcile: bool) -> None:
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
-    run = single_run.run(hit(Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15.0), fault), tell=True)
+    run = single_run.run(
+        with_fault(Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15.0), fault), tell=True
+    )
     assert (run.verdict, run.without) == (Verdict.DONE, 0.0)
     assert needs_reconcile == any("--reconcile" in event.text for event in run.story)
 
@@ -227,7 +233,9 @@ def test_rollout_step_pauses_rollout_again_despite_stale_views() -> None:
     """The stale views still show the rollout as paused."""
     request = PlanRequest("guarded", "replace", "kube-ovn-control-plane3", "kube-ovn-control-plane4")
     run = single_run.run(
-        hit(Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15), "roll pod 1 of:during:stale-view")
+        with_fault(
+            Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15), "roll pod 1 of:during:stale-view"
+        )
     )
     assert (run.verdict, run.reasons) == (Verdict.DONE, ())
 
@@ -236,7 +244,7 @@ def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
     first = "kube-ovn-control-plane"
     request = PlanRequest("guarded", "replace", f"{first}3", f"{first}4", fewest_restarts=True)
     run = single_run.run(
-        hit(
+        with_fault(
             Case(request, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), pace=15),
             f"ovn-central to 3:during:wipe@{first}",
         )

@@ -134,7 +134,7 @@ def test_rollout_is_paused_first_and_resumed_last(members: int, verb: str, dead:
 
 def test_scaling_up_grows_newer_of_two_equal_replica_sets() -> None:
     old, new = 0b0011, 0b0111
-    paused = ModelState(0b11, 0b11, (old, new, 0, 0), labels=new, listed=new, made=old, replicas=2, held=True)
+    paused = ModelState(0b11, 0b11, (old, new, 0, 0), labels=new, listed=new, made=old, replicas=2, paused=True)
     [scaled] = [
         step
         for step in OrderSearch(paused, new).list_moves(paused)

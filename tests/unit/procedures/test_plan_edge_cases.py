@@ -73,7 +73,7 @@ def copy_on(node, database=NB, index=9, commit=9, members=(A, B, C), read=True):
     ids=["no pod", "first node would bootstrap", "dead member", "dead node in the lists"],
 )
 def test_reconcile_fixes_only_unambiguous_inconsistencies(cluster, looked, reconciled):
-    plan = guarded.add(cluster.view(), D, PlanOptions(mend=True, directories=looked, advised=False))
+    plan = guarded.add(cluster.view(), D, PlanOptions(reconcile=True, directories=looked, advised=False))
     assert [host for item in plan.checks if item.id == MENDED for host in item.hosts] == [
         AT[name] for name in reconciled
     ]
@@ -265,7 +265,7 @@ def test_advice_search_tries_all_plan_options_and_keeps_advice_to_start_dead_nod
     view = healthy(3).compact().kill(C).view()
     finder, plans = RemedyFinder(view, no_files), CandidatePlans(view, no_files)
     check = Check("ALIVE", REFUSED, "", hosts=(AT[C],))
-    assert len({(item.accept_stall, item.mend) for item in plans.list_requests(check, set())}) == 4
+    assert len({(item.accept_stall, item.reconcile) for item in plans.list_requests(check, set())}) == 4
     with_advice = check.with_todo(f"power on {C}, or recover without it", Advice.START_NODES_OR_ELSE)
     monkeypatch.setattr(RemedySearch, "_search_plans", lambda *_: Remedy.from_check(with_advice))
     assert finder.add_remedy(check) == with_advice

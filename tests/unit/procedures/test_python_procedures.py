@@ -331,7 +331,7 @@ def test_rehearsal_result_has_digest_of_python_procedure_not_of_builtin_one() ->
 
 
 def test_rehearsal_checks_quorum_properties_and_resumes_after_fault() -> None:
-    case = Case(request("remove"), hits=(PlannedFault.parse("10:during:operator-dies"),))
+    case = Case(request("remove"), planned_faults=(PlannedFault.parse("10:during:operator-dies"),))
     with closing(create_cluster("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab:
         assert Oracle(case, lab).context.gated
     summary = single_run.run(case)

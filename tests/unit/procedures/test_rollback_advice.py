@@ -21,14 +21,14 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun
 from harness.runner import Runner
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 
 SECOND, OLD_NODE = "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 REMOVE = PlanRequest("guarded", "remove", OLD_NODE)
-DISK_LOSS_CASE = hit(
+DISK_LOSS_CASE = with_fault(
     Case(REMOVE, ClusterSpec(members=3, versions=V1_13_OVS_3_1), seed=0), f"confirm NODE_IPS:before:wipe@{SECOND}"
 )
-TWO_OPERATORS_CASE = hit(
+TWO_OPERATORS_CASE = with_fault(
     Case(replace(REMOVE, fewest_restarts=True), ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0),
     "to be deleted last:before:other-operator",
 )

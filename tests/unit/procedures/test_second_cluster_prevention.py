@@ -92,6 +92,6 @@ def test_apply_repair_loses_no_rows_to_crash_looping_second_cluster(fault: str) 
 def test_repair_passes_if_second_cluster_restarts_before_first_step() -> None:
     """The rows that clients write to that cluster in the meantime stay in its renamed files."""
     pause = PlannedFault(1, Position.BEFORE, "operator-pauses")
-    run = single_run.run(replace(repair_case("wipe", FIRST), hits=(pause,)), tell=True)
+    run = single_run.run(replace(repair_case("wipe", FIRST), planned_faults=(pause,)), tell=True)
     assert any(mentions(event.text, FIRST, "multiple leaders") for event in run.story)
     assert run.verdict is single_run.Verdict.DONE, run.reasons

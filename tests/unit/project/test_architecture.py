@@ -133,7 +133,7 @@ def private_modules_stay_in_parent_package(module: str, tree: ast.Module) -> Ite
 
 
 def one_source_of_chance(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """Random choices must come from the tape, so other modules must not import random or call hash()."""
+    """Random choices must come from the schedule, so other modules must not import random or call hash()."""
     if not within(module, MAY_USE_RANDOM):
         for line, name in imports(module, tree):
             if within(name, ("random", "secrets")):

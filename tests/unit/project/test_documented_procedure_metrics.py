@@ -65,7 +65,7 @@ def test_metrics_row_counts_only_runs_whose_fault_had_effect_and_has_replay_comm
     tally = RehearsalTally()
     for step in (1, 99):  # The plan has no step 99, so that fault has no effect.
         faults = (PlannedFault.parse(f"{step}:before:wipe@{OLD_NODE}"),)
-        tally.add(single_run.run(Case(case.wanted, case.spec, faults)))
+        tally.add(single_run.run(Case(case.request, case.spec, faults)))
     row = build_row(baseline, tally, 669, "a sample of 2")
     assert (row["counted"], row["runs"], row["nodes"]) == (1, 2, 3)
     for failure in row["failing"]:

@@ -35,7 +35,7 @@ def test_every_public_name_exists_and_is_documented() -> None:
         harness.nothing  # type: ignore[attr-defined]  # noqa: B018
 
 
-def test_create_cluster_accepts_tape_as_positional_argument() -> None:
+def test_create_cluster_accepts_schedule_as_positional_argument() -> None:
     schedule = harness.Tape(seed=5)
     with closing(
         harness.create_cluster("sim", harness.ClusterSpec(members=1, versions=V1_13_OVS_3_1), schedule)

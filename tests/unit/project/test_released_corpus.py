@@ -37,7 +37,7 @@ def test_known_failures_from_earlier_releases_still_match_current_failure_messag
         case = replay.case
         if name in HIDDEN_QUORUM_LOSSES:
             assert single_run.run(case).without > 0
-            case = replace(case, wanted=replace(case.wanted, accept_stall=True))
+            case = replace(case, request=replace(case.request, accept_stall=True))
         summary = single_run.run(case)
         assert summary.verdict.value in replay.expected_outcomes, name
         assert any(re.search(replay.reason_pattern, reason) for reason in summary.reasons), (name, summary.reasons)

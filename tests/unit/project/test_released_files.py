@@ -136,7 +136,7 @@ def test_backup_directory_is_continued_and_its_backup_expires(files: Path, tmp_p
 def test_run_record_survives_rewriting_of_lease(files: Path, name: str) -> None:
     text = read_json(files / "runs" / name / "lease.json")["metadata"]["annotations"][run_record.ANNOTATION]
     (record,) = run_record.load(text)
-    assert (record.unknown_fields, record.mend) == ({}, name == "reconcile")
+    assert (record.unknown_fields, record.reconcile) == ({}, name == "reconcile")
     (stored,) = json.loads(text)
     assert json.loads(run_record.dump([record])) == [stored | {"fewest_restarts": True}]
 

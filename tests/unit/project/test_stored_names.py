@@ -195,5 +195,7 @@ def test_order_of_sampled_faults_is_fixed() -> None:
     planned = [(PlannedFault.parse(text),) for text in faults]
     planned += [(), planned[0] + planned[1]]
     request = PlanRequest("guarded", "remove", "a")
-    cases = [Case(request, hits=hits, seed=seed) for seed in (None, 7) for hits in planned]
+    cases = [
+        Case(request, planned_faults=planned_faults, seed=seed) for seed in (None, 7) for planned_faults in planned
+    ]
     assert [cases.index(case) for case in pseudorandom_order(cases)] == [2, 7, 0, 11, 8, 4, 3, 6, 5, 9, 10, 1]

@@ -196,6 +196,6 @@ def test_shrink_starts_no_run_once_halted(monkeypatch: pytest.MonkeyPatch) -> No
         single_run.run(Case(campaign.request_for_plan(removal_plan()), ClusterSpec(versions=V1_13_OVS_3_1))),
         verdict=Verdict.STUCK,
     )
-    hit = PlannedFault.parse("1:before:lost-answer")
-    failed = replace(failed, case=replace(failed.case, hits=(hit,)))
+    fault = PlannedFault.parse("1:before:lost-answer")
+    failed = replace(failed, case=replace(failed.case, planned_faults=(fault,)))
     assert shrink.shrink(failed, should_stop=lambda: True).runs == 0

@@ -37,10 +37,10 @@ def plan_for_cluster(spec: ClusterSpec, text: str = "") -> Plan:
 
 
 def test_fixed_plan_gives_same_run_as_named_procedure() -> None:
-    fixed = replace(BY_NAME, wanted=PlanRequest.from_fixed_plan(plan_for_cluster(SPEC)))
+    fixed = replace(BY_NAME, request=PlanRequest.from_fixed_plan(plan_for_cluster(SPEC)))
     assert single_run.run(fixed).digest == single_run.run(BY_NAME).digest
     assert pickle.loads(pickle.dumps(fixed)) == fixed, "the case must be picklable for workers"
-    assert build_plan(fixed.wanted, None, None) is fixed.wanted.given  # type: ignore[arg-type]
+    assert build_plan(fixed.request, None, None) is fixed.request.given  # type: ignore[arg-type]
 
 
 def test_shell_script_commands_run_against_simulated_cluster() -> None:
@@ -56,7 +56,7 @@ def test_shell_script_commands_run_against_simulated_cluster() -> None:
 
 @pytest.mark.parametrize("members", [3, 5])
 def test_moved_option_starts_cluster_with_leaders_away_from_first_node(members: int) -> None:
-    case = Case(BY_NAME.wanted, ClusterSpec(members=members, versions=V1_13_OVS_3_1), moved=True)
+    case = Case(BY_NAME.request, ClusterSpec(members=members, versions=V1_13_OVS_3_1), moved=True)
     with closing(open_lab(case)) as lab:
         view = lab.view()
         first = view.labelled()[0].name

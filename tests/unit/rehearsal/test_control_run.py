@@ -42,13 +42,13 @@ STALE_MEMBER = "nb has 2 servers configured at 172.18.0.4, and all but one are s
 
 
 def summary(
-    hit: str,
+    fault: str,
     moment: FaultContext,
     verdict: Verdict = Verdict.STUCK,
     reasons: tuple[str, ...] = (STALE_MEMBER,),
     case: Case = REPLACE,
 ) -> RunSummary:
-    case = replace(case, hits=(PlannedFault.parse(hit),))
+    case = replace(case, planned_faults=(PlannedFault.parse(fault),))
     return RunSummary(
         case, verdict, build_reasons(*reasons), ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "d", 0.0, moments=(moment,)
     )
@@ -64,15 +64,15 @@ class FakeControlRunner:
     def __call__(self, case: Case) -> RunSummary:
         self.requested.append(case)
         role, verdict, reasons = self._end
-        if not case.hits:
+        if not case.planned_faults:
             return RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "d", 0.0)
-        return summary(str(case.hits[0]), FaultContext(case.spec.members, role), verdict, reasons, case)
+        return summary(str(case.planned_faults[0]), FaultContext(case.spec.members, role), verdict, reasons, case)
 
 
 @pytest.mark.slow
 def test_stale_member_after_wipe_is_attributed_to_fault() -> None:
     """This uses real control runs. A wiped member also rejoins with a new ID in an idle cluster."""
-    run = single_run.run(step_lookup.hit(REPLACE, f"confirm addresses:after:wipe@{SECOND}"))
+    run = single_run.run(step_lookup.with_fault(REPLACE, f"confirm addresses:after:wipe@{SECOND}"))
     assert run.verdict is Verdict.STUCK
     result = Controls().attribute_failure(run)
     assert result.verdict is Verdict.LAID
@@ -86,7 +86,7 @@ def test_procedure_is_blamed_if_idle_cluster_survives_same_fault() -> None:
     documented = Case(
         PlanRequest("documented", "remove", THIRD), ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1), pace=15.0
     )
-    run = single_run.run(replace(documented, hits=(PlannedFault.parse(f"2:before:restart@{SECOND}"),)))
+    run = single_run.run(replace(documented, planned_faults=(PlannedFault.parse(f"2:before:restart@{SECOND}"),)))
     assert run.verdict is Verdict.UNSAFE
     controls = Controls()
     assert controls.attribution_reason(run) == ""
@@ -139,7 +139,7 @@ def test_failure_comparison_ignores_duration_in_message() -> None:
 
 def test_failure_is_not_blamed_on_faults_if_run_has_two_of_them() -> None:
     run = summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER))
-    two = replace(run, case=replace(run.case, hits=run.case.hits * 2), moments=run.moments * 2)
+    two = replace(run, case=replace(run.case, planned_faults=run.case.planned_faults * 2), moments=run.moments * 2)
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run) != ""
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(two) == ""
 
@@ -197,11 +197,11 @@ def test_control_run_injects_fault_after_last_step_of_mutated_plan() -> None:
     mutant = replace(REPLACE, mutation=f"drop {make_step_keys(_build_replacement())[1]}")
     runner = FakeControlRunner("")
     Controls(runner).attribution_reason(summary("34:before:helm", FaultContext(3), case=mutant))
-    assert runner.requested[0].hits[0].step == len(_build_replacement().steps) - 1
+    assert runner.requested[0].planned_faults[0].step == len(_build_replacement().steps) - 1
 
 
 def _build_replacement() -> Plan:
-    return build_plan(REPLACE.wanted, healthy(3, spares=1).view(), lambda _: None)
+    return build_plan(REPLACE.request, healthy(3, spares=1).view(), lambda _: None)
 
 
 def test_external_pause_is_blamed_only_after_run_has_resumed_rollout() -> None:
@@ -215,7 +215,7 @@ def test_external_pause_is_blamed_only_after_run_has_resumed_rollout() -> None:
 
 
 def test_concurrent_kick_is_attributed_to_automation_only_if_it_came_second() -> None:
-    run = single_run.run(step_lookup.hit(replace(REPLACE, pace=15.0), "from sb:during:auto-kick"))
+    run = single_run.run(step_lookup.with_fault(replace(REPLACE, pace=15.0), "from sb:during:auto-kick"))
     assert run.verdict is Verdict.UNSAFE
     assert mentions(Controls().attribution_reason(run), "auto-kick")
     assert Controls(FakeControlRunner("")).attribution_reason(run) == "", "the control run must show the overlap too"
@@ -233,7 +233,7 @@ def test_control_run_uses_wipe_in_place_of_stale_disk_on_new_node() -> None:
     runner = FakeControlRunner(LEADER)
     run = summary(f"35:before:stale-disk@{SPARE}", FaultContext(3, LEADER))
     assert mentions(Controls(runner).attribution_reason(run), "stale-disk", "wipe")
-    assert {requested.hits[0].trouble for requested in runner.requested} == {"wipe"}
+    assert {requested.planned_faults[0].fault_name for requested in runner.requested} == {"wipe"}
     assert "wipe" not in Controls(FakeControlRunner(LEADER)).attribution_reason(
         summary(f"9:before:stale-disk@{FIRST}", FaultContext(3, LEADER))
     )
@@ -283,8 +283,8 @@ def test_control_run_for_stale_disk_during_recovery_injects_it_after_recovery() 
     assert Controls(runner).attribution_reason(run) == "", (
         "a stale member in the control run does not explain a second cluster"
     )
-    last = single_faults.find_injection_points(replace(case, hits=()))[-1].step
-    assert str(runner.requested[-1].hits[0]) == f"{last}:after:stale-disk@{SECOND}"
+    last = single_faults.find_injection_points(replace(case, planned_faults=()))[-1].step
+    assert str(runner.requested[-1].planned_faults[0]) == f"{last}:after:stale-disk@{SECOND}"
 
 
 @pytest.mark.slow
@@ -292,8 +292,8 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
     """The first node is wiped before the recovery, or when two members are running, and bootstraps a new cluster."""
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
     controls = Controls()
-    for hit, where in ((f"22:before:wipe@{FIRST}", "2-member"), (f"1:before:wipe@{FIRST}", "without a recovery")):
-        run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(hit),)))
+    for fault, where in ((f"22:before:wipe@{FIRST}", "2-member"), (f"1:before:wipe@{FIRST}", "without a recovery")):
+        run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(fault),)))
         assert run.ends[-1] == "stopped", "the run must stop instead of joining members to the empty cluster"
         assert where in controls.attribution_reason(run)
         with_lost_copy = replace(
@@ -306,7 +306,9 @@ def test_new_cluster_on_wiped_disk_during_recovery_is_attributed_to_fault() -> N
 @pytest.mark.parametrize("step", ["scale ovn-central to 2:before", "scale ovn-central to 1:before"])
 def test_wipe_of_only_member_in_recovery_is_exempt_only_with_control_run(step: str) -> None:
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
-    run = single_run.run(step_lookup.hit(Case(PlanRequest("guarded", "recover", ""), lost), f"{step}:wipe@{FIRST}"))
+    run = single_run.run(
+        step_lookup.with_fault(Case(PlanRequest("guarded", "recover", ""), lost), f"{step}:wipe@{FIRST}")
+    )
     controls = Controls()
     assert mentions(controls.attribution_reason(run), "wipe", "1-member")
     assert not Controls(FakeControlRunner(LEADER, Verdict.DONE, ())).attribution_reason(run)
@@ -327,9 +329,9 @@ def test_wipe_of_other_node_in_recovery_is_not_compared_with_only_member() -> No
 
 def test_recovery_finishes_despite_node_loss() -> None:
     lost = ClusterSpec(spares=0, begin=(("wipe", SECOND), ("wipe", THIRD)), versions=V1_13_OVS_3_1)
-    for hit in (f"3:before:node-loss@{SECOND}", f"1:before:node-loss@{FIRST}"):
-        run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(hit),)))
-        assert (run.verdict, run.ends[-1]) == (Verdict.DONE, "done"), hit
+    for fault in (f"3:before:node-loss@{SECOND}", f"1:before:node-loss@{FIRST}"):
+        run = single_run.run(Case(PlanRequest("guarded", "recover", ""), lost, (PlannedFault.parse(fault),)))
+        assert (run.verdict, run.ends[-1]) == (Verdict.DONE, "done"), fault
 
 
 @pytest.mark.slow
@@ -345,7 +347,7 @@ def test_control_run_includes_initial_fault_of_cluster() -> None:
 def test_new_node_with_files_of_kicked_server_is_refused_with_repair_advice() -> None:
     spec = ClusterSpec(spares=0, begin=(("new-address", THIRD),), versions=V1_13_OVS_3_1)
     case = Case(PlanRequest("guarded", "readdress", THIRD), spec)
-    run = single_run.run(step_lookup.hit(case, f"OVN_DB_IPS of kube-ovn-controller:before:stale-disk@{THIRD}"))
+    run = single_run.run(step_lookup.with_fault(case, f"OVN_DB_IPS of kube-ovn-controller:before:stale-disk@{THIRD}"))
     assert run.verdict is Verdict.REFUSED
     assert f"ovnswap plan repair {THIRD}" in run.reasons[0]
 
@@ -355,17 +357,17 @@ def test_kick_by_other_operator_after_last_step_does_not_fail_addition() -> None
         PlanRequest("guarded", "add", "kube-ovn-control-plane4"),
         ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1),
     )
-    hit = PlannedFault.parse(f"{single_faults.find_injection_points(case)[-1].step}:after:other-operator")
-    assert single_run.run(replace(case, hits=(hit,))).verdict is Verdict.DONE
+    fault = PlannedFault.parse(f"{single_faults.find_injection_points(case)[-1].step}:after:other-operator")
+    assert single_run.run(replace(case, planned_faults=(fault,))).verdict is Verdict.DONE
 
 
 def _without_quorum(case: Case) -> RunSummary:
     return replace(FakeControlRunner(MEMBER)(case), ends_without_quorum=True)
 
 
-@pytest.mark.parametrize("hit", [f"9:during:wipe@{SECOND}", "35:after:helm"])
-def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(hit: str) -> None:
-    run = summary(hit, FaultContext(3, MEMBER, is_after_last_step=True))
+@pytest.mark.parametrize("fault", [f"9:during:wipe@{SECOND}", "35:after:helm"])
+def test_run_without_quorum_is_attributed_only_if_control_run_has_no_quorum(fault: str) -> None:
+    run = summary(fault, FaultContext(3, MEMBER, is_after_last_step=True))
     assert Controls(FakeControlRunner(MEMBER)).attribution_reason(run)
     run = replace(run, ends_without_quorum=True)
     assert Controls(FakeControlRunner(MEMBER)).has_unexplained_quorum_loss(run)

@@ -33,7 +33,7 @@ def recover_from(node: str) -> Case:
 def plan_recovery() -> Plan:
     case = recover_from(HOLDER)
     with closing(open_lab(case)) as lab:
-        return build_plan(case.wanted, lab.view(), lab.files)
+        return build_plan(case.request, lab.view(), lab.files)
 
 
 def list_violated(summary: RunSummary) -> set[str]:

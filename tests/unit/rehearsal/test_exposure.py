@@ -40,7 +40,7 @@ def period(step: int, running: int, members: int, seconds: float = 1.0) -> Perio
 def summary(
     fault: str, without: float, verdict: Verdict = Verdict.DONE, tolerance: int = 0, role: str = MEMBER
 ) -> RunSummary:
-    case = replace(build_case("remove", 3), hits=(PlannedFault.parse(f"9:before:{fault}@node"),))
+    case = replace(build_case("remove", 3), planned_faults=(PlannedFault.parse(f"9:before:{fault}@node"),))
     run = RunSummary(case, verdict, (), (), (without + 3.0, 1.0), 0.0, without, 0, (), "", 0.0)
     return replace(run, moments=(FaultContext(2, role, tolerance=tolerance),))
 
@@ -88,7 +88,7 @@ def test_failure_cost_counts_only_faults_on_members_at_zero_tolerance() -> None:
         cost.add(run)
     assert (cost.runs, cost.quorum_losses, cost.unrecovered) == (5, 4, 2)
     exposure = summarize_periods([period(1, 2, 3)], has_finished=True, is_rebuilt=False)
-    data = exposure_data(exposure, cost, lambda case: str(case.hits[0]))
+    data = exposure_data(exposure, cost, lambda case: str(case.planned_faults[0]))
     assert data is not None
     durations = {name: row["longestSecondsWithoutQuorum"] for name, row in data["cost"]["faults"].items()}
     assert durations == {"restart": 21.0, "delay": 0.0}
@@ -98,7 +98,7 @@ def test_failure_cost_counts_only_faults_on_members_at_zero_tolerance() -> None:
 
 @pytest.mark.slow
 def test_rehearse_reports_quorum_loss_during_restart_as_cost_and_passes() -> None:
-    request = build_case("replace", 3).wanted
+    request = build_case("replace", 3).request
     options = ("--faults", "restart", "--runs", "20", "--jobs", "1", "-o", "json")
     result = ovnswap("rehearse", "replace", request.node, "--with", request.spare, *options)
     assert result.exit_code == 0

@@ -55,16 +55,18 @@ def test_fault_pairs_cover_steps_fault_types_and_nodes() -> None:
     generated = list(fault_plans.covering_fault_pairs(CASE, INJECTION_POINTS, FAULT_TYPES))
     everything = list(fault_plans.all_pairs(CASE, INJECTION_POINTS, FAULT_TYPES))
     assert len(generated) < len(everything) / 5
-    assert {case.hits for case in generated} <= {hits for case in everything for hits in (case.hits, case.hits[::-1])}
+    assert {case.planned_faults for case in generated} <= {
+        planned_faults for case in everything for planned_faults in (case.planned_faults, case.planned_faults[::-1])
+    }
     for case in generated:
-        first, second = case.hits
+        first, second = case.planned_faults
         assert first.step <= second.step
-        for hit in case.hits:
-            assert (hit.node == "") == (get_fault(hit.trouble).hands is not None)
-            assert hit.node in ("", *(name for name, _ in INJECTION_POINTS[hit.step].nodes))
-    steps = {(a.step, b.step) for a, b in (case.hits for case in generated)}
+        for fault in case.planned_faults:
+            assert (fault.node == "") == (get_fault(fault.fault_name).operator_fault is not None)
+            assert fault.node in ("", *(name for name, _ in INJECTION_POINTS[fault.step].nodes))
+    steps = {(a.step, b.step) for a, b in (case.planned_faults for case in generated)}
     assert steps == {(a, b) for a in range(6) for b in range(a, 6)}
-    fault_pairs = {(a.trouble, b.trouble) for a, b in (case.hits for case in generated)}
+    fault_pairs = {(a.fault_name, b.fault_name) for a, b in (case.planned_faults for case in generated)}
     assert fault_pairs == {(a.name, b.name) for a in FAULT_TYPES for b in FAULT_TYPES}
     assert fault_step_combinations(generated) == fault_step_combinations(
         single_faults(CASE, INJECTION_POINTS, FAULT_TYPES)
@@ -93,32 +95,39 @@ def test_shuffled_yields_each_number_once(count: int) -> None:
 
 
 def test_all_pairs_lists_each_ordered_pair_once_per_schedule() -> None:
-    hits = [single.hits[0] for single in single_faults(CASE, INJECTION_POINTS, FAULT_TYPES)]
+    planned_faults = [single.planned_faults[0] for single in single_faults(CASE, INJECTION_POINTS, FAULT_TYPES)]
     generated = list(fault_plans.all_pairs(CASE, INJECTION_POINTS, FAULT_TYPES, fault_plans.schedules(2)))
     assert len(generated) == len(set(generated))
-    both = set(combinations(hits, 2))
-    assert {(case.hits, case.seed) for case in generated} == {(pair, seed) for pair in both for seed in (None, 1)}
+    both = set(combinations(planned_faults, 2))
+    assert {(case.planned_faults, case.seed) for case in generated} == {
+        (pair, seed) for pair in both for seed in (None, 1)
+    }
 
 
 def test_all_pairs_is_lazy_and_starts_with_representative_sample() -> None:
     points = [replace(INJECTION_POINTS[0], step=step) for step in range(500)]
     generated = fault_plans.all_pairs(CASE, points, FAULT_TYPES)
     assert len(generated) > 4_000_000
-    first = [case.hits for case in islice(generated, 300)]
-    assert {hit.trouble for hits in first for hit in hits} == {fault.name for fault in FAULT_TYPES}
-    assert all(any(low <= hit.step < low + 50 for hits in first for hit in hits) for low in range(0, 500, 50))
+    first = [case.planned_faults for case in islice(generated, 300)]
+    assert {planned_fault.fault_name for planned_faults in first for planned_fault in planned_faults} == {
+        fault.name for fault in FAULT_TYPES
+    }
+    assert all(
+        any(low <= planned_fault.step < low + 50 for planned_faults in first for planned_fault in planned_faults)
+        for low in range(0, 500, 50)
+    )
 
 
 def test_fault_order_covers_every_step_and_fault_type_early() -> None:
     singles = single_faults(CASE, INJECTION_POINTS, FAULT_TYPES)
-    hits = [case.hits[0] for case in fault_plans.order_in_rounds(singles)]
-    assert sorted(map(str, hits)) == sorted(str(case.hits[0]) for case in singles)
-    tried = [(hit.step, hit.trouble) for hit in hits]
+    planned_faults = [case.planned_faults[0] for case in fault_plans.order_in_rounds(singles)]
+    assert sorted(map(str, planned_faults)) == sorted(str(case.planned_faults[0]) for case in singles)
+    tried = [(planned_fault.step, planned_fault.fault_name) for planned_fault in planned_faults]
     first = tried[: len(INJECTION_POINTS) * 2]
     assert {step for step, _ in first} == {point.step for point in INJECTION_POINTS}
     assert {name for _, name in first} == {fault.name for fault in FAULT_TYPES}
     combination_count = len(INJECTION_POINTS) * len(FAULT_TYPES)
     assert len(set(tried[:combination_count])) == combination_count, "every combination must appear before any repeats"
     mutating_steps = {INJECTION_POINTS[-1].step}
-    steps = [case.hits[0].step for case in fault_plans.order_in_rounds(singles, mutating_steps)]
+    steps = [case.planned_faults[0].step for case in fault_plans.order_in_rounds(singles, mutating_steps)]
     assert set(steps[: len(FAULT_TYPES)]) == mutating_steps, "mutating steps must come first"

@@ -39,7 +39,7 @@ def test_external_rollout_pause_does_not_excuse_other_violation(paused: RunSumma
 
 def test_external_rollout_pause_does_not_excuse_procedure_that_controls_rollout(paused: RunSummary) -> None:
     removal = replace(
-        paused.case, wanted=PlanRequest("guarded", "remove", NODE), spec=ClusterSpec(versions=V1_13_OVS_3_1)
+        paused.case, request=PlanRequest("guarded", "remove", NODE), spec=ClusterSpec(versions=V1_13_OVS_3_1)
     )
     assert Controls().attribute_failure(replace(paused, case=removal)).verdict is Verdict.STUCK
 

@@ -22,7 +22,7 @@ def test_forked_run_of_python_procedure_may_refuse_after_fault() -> None:
     request = PlanRequest(str(function), "add", "kube-ovn-control-plane4", function=function)
     base = Case(request, ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))
     faults = ("16:after:auto-kick", "18:before:auto-kick", "19:before:auto-kick")
-    cases = [replace(base, hits=(PlannedFault.parse(fault),)) for fault in faults]
+    cases = [replace(base, planned_faults=(PlannedFault.parse(fault),)) for fault in faults]
     forked: forked_runs.ResultsByCase = {}
     forked_runs.run(cases, forked, lambda: False)
     fresh = [single_run.run(case) for case in cases]

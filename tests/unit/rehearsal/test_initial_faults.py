@@ -30,7 +30,7 @@ def open_lab_with_fault(fault, node=SECOND):
 
 
 def test_every_node_fault_is_available_as_initial_fault():
-    assert {name for name, entry in FAULTS.items() if entry.hands is None} < set(INITIAL_FAULTS)
+    assert {name for name, entry in FAULTS.items() if entry.operator_fault is None} < set(INITIAL_FAULTS)
 
 
 @pytest.mark.slow

@@ -27,7 +27,7 @@ run_once = cache(single_run.run)
 
 def reinstall_before_last(kind: type[steps.Step]) -> Case:
     number = max(number for number, step in enumerate(list_steps(ADD), 1) if isinstance(step, kind))
-    return replace(ADD, hits=(PlannedFault(number, Position.BEFORE, "reinstall"),))
+    return replace(ADD, planned_faults=(PlannedFault(number, Position.BEFORE, "reinstall"),))
 
 
 @pytest.fixture

@@ -87,15 +87,19 @@ def test_planned_fault_rejects_invalid_tolerance(position: str) -> None:
 def test_first_round_injects_node_faults_at_lowest_tolerance_without_growing() -> None:
     faults = [get_fault(name) for name in ("crash", "restart", "partition", "pause", "disk-full")]
     cases = single_faults(Case(REQUESTS["remove"], LAB), POINTS, faults)
-    hits = [case.hits[0] for case in first_round(cases)]
-    assert len({(hit.step, hit.trouble) for hit in hits}) == len(hits) == 10
-    assert {(hit.position, hit.tolerance) for hit in hits if hit.step == 1} == {(Position.TOLERANCE, 1)}
+    planned_faults = [case.planned_faults[0] for case in first_round(cases)]
+    assert len({(fault.step, fault.fault_name) for fault in planned_faults}) == len(planned_faults) == 10
+    assert {(fault.position, fault.tolerance) for fault in planned_faults if fault.step == 1} == {
+        (Position.TOLERANCE, 1)
+    }
     assert set(order_in_rounds(cases)) == set(cases)
 
 
 def test_fault_pairs_keep_tolerance_of_injection_point() -> None:
     pairs = covering_fault_pairs(Case(REQUESTS["remove"], LAB), POINTS, [get_fault("crash"), get_fault("pause")])
-    assert {hit.tolerance for case in pairs for hit in case.hits if hit.position is Position.TOLERANCE} == {1}
+    assert {
+        fault.tolerance for case in pairs for fault in case.planned_faults if fault.position is Position.TOLERANCE
+    } == {1}
 
 
 @pytest.mark.slow
@@ -104,26 +108,26 @@ def test_fault_pairs_keep_tolerance_of_injection_point() -> None:
 def test_first_round_hits_every_step_with_forecast_of_zero_at_tolerance_zero(verb: str, versions: Versions) -> None:
     case = Case(REQUESTS[verb], replace(LAB, versions=versions))
     with closing(open_lab(case)) as lab:
-        forecast = build_plan(case.wanted, lab.view(), lab.files).forecast(lab.view())
+        forecast = build_plan(case.request, lab.view(), lab.files).forecast(lab.view())
     steps = {number: row.step for number, row in enumerate(forecast, 1) if min(row.during.values()) == 0}
     # The forecast counts a joining server as a member that is down. Raft adds it only after it has caught up.
     joins = {number for number, step in steps.items() if isinstance(step, RollNextPod) and step.newcomer}
     points = find_injection_points(case)
     cases = first_round(single_faults(case, points, [get_fault("restart")]))
     summaries: forked_runs.ResultsByCase = {}
-    forked_runs.run([item for item in cases if item.hits[0].step in steps], summaries, lambda: False)
+    forked_runs.run([item for item in cases if item.planned_faults[0].step in steps], summaries, lambda: False)
 
     assert len(summaries) == len(steps) > len(joins)
     restarts = 0
     for tried, summary in summaries.items():
         assert isinstance(summary, single_run.RunSummary)
-        hit, context = tried.hits[0], summary.moments[0]
-        assert context.tolerance == (1 if hit.step in joins else 0), hit
-        assert not summary.has_failed, hit
-        if hit.position is Position.TOLERANCE:
+        fault, context = tried.planned_faults[0], summary.moments[0]
+        assert context.tolerance == (1 if fault.step in joins else 0), fault
+        assert not summary.has_failed, fault
+        if fault.position is Position.TOLERANCE:
             restarts += 1
-            assert context.role != OUT, hit
-            assert summary.without > 0, hit
+            assert context.role != OUT, fault
+            assert summary.without > 0, fault
     assert restarts >= 2
     assert not joins & {step.number for step in measure_exposure(case).steps}
 
@@ -156,7 +160,7 @@ def test_fault_lands_at_lowest_tolerance_of_step_that_sleeps() -> None:
 
 
 def test_fault_has_no_effect_if_step_never_reaches_its_tolerance() -> None:
-    summary = single_run.run(replace(SLEEPING, hits=(PlannedFault.parse(f"1:tolerance=-1:restart@{FIRST}"),)))
+    summary = single_run.run(replace(SLEEPING, planned_faults=(PlannedFault.parse(f"1:tolerance=-1:restart@{FIRST}"),)))
     assert (summary.verdict, summary.moments) == (Verdict.VOID, ())
 
 

@@ -20,7 +20,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, run
 from tests.support.messages import mentions
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 from tests.support.views import healthy
 
 LAB = ClusterSpec(members=3, spares=1, versions=Versions(kubernetes=(1, 34), kube_ovn="v1.16.2", ovs="3.5.4"))
@@ -57,7 +57,7 @@ def test_run_and_rerun_fail_until_member_has_its_label_again(verb: str) -> None:
 
 
 def test_removal_is_reconciled_after_second_operator_unlabels_remaining_member() -> None:
-    case = hit(Case(REQUESTS["remove"], LAB), "pause ovn-central:during:other-operator")
+    case = with_fault(Case(REQUESTS["remove"], LAB), "pause ovn-central:during:other-operator")
     summary = single_run.run(case, tell=True)
     assert any(f"the second operator: unlabel {THIRD}" in event.text for event in summary.story)
     assert summary.ends[0] == "stopped"

@@ -23,8 +23,8 @@ REQUESTS = {"replace": PlanRequest("guarded", "replace", A, D), "add": PlanReque
 
 
 def run_case(verb, fault):
-    hit = PlannedFault(1, Position.BEFORE, fault, D)
-    return single_run.run(Case(REQUESTS[verb], SPEC, hits=(hit,), seed=4))
+    planned_fault = PlannedFault(1, Position.BEFORE, fault, D)
+    return single_run.run(Case(REQUESTS[verb], SPEC, planned_faults=(planned_fault,), seed=4))
 
 
 @pytest.mark.slow

@@ -28,10 +28,10 @@ def test_add_on_cluster_with_old_files_passes_only_if_it_clears_them() -> None:
     with closing(open_lab(case)) as lab:
         assert not health.all_problems(lab.view())
         assert "ovnnb_db.db" in lab.files(spare).databases
-        plan = build_plan(case.wanted, lab.view(), lab.files)
+        plan = build_plan(case.request, lab.view(), lab.files)
     assert single_run.run(case).verdict is Verdict.DONE
     careless = replace(plan, steps=tuple(step for step in plan.steps if not isinstance(step, ClearFiles)))
-    assert single_run.run(replace(case, wanted=PlanRequest.from_fixed_plan(careless))).verdict is not Verdict.DONE
+    assert single_run.run(replace(case, request=PlanRequest.from_fixed_plan(careless))).verdict is not Verdict.DONE
 
 
 def test_removal_has_no_cluster_with_old_files() -> None:

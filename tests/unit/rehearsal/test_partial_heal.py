@@ -29,7 +29,7 @@ from tests.support.messages import mentions
 
 FIRST, SECOND, OLD_NODE = "kube-ovn-control-plane", "kube-ovn-control-plane2", "kube-ovn-control-plane3"
 SPARE = "kube-ovn-control-plane4"
-PARTITIONED = step_lookup.hit(
+PARTITIONED = step_lookup.with_fault(
     Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(spares=1, versions=V1_13_OVS_3_1), core=True),
     f"roll pod 1:before:partition@{SECOND}",
 )
@@ -110,7 +110,7 @@ def test_shrinking_heals_all_faults_if_failure_does_not_need_broken_node() -> No
     assert failed.has_failed, failed.reasons
     shrunk = shrink.shrink(failed)
     assert shrunk.is_complete
-    assert (shrunk.case.core, shrunk.case.hits) == (False, ())
+    assert (shrunk.case.core, shrunk.case.planned_faults) == (False, ())
 
 
 def test_partitions_are_reapplied_only_for_nodes_that_stay_broken() -> None:

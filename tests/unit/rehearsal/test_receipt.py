@@ -33,8 +33,10 @@ RELEASE_OPTIONS = "--no-config --kubernetes 1.20 --kube-ovn v1.13.15"
 """The options with which replay commands name the default releases of a ClusterSpec."""
 
 
-def summary(hit: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] = (), zero: float = 0.0) -> RunSummary:
-    case = Case(REQUEST, hits=(PlannedFault.parse(hit),))
+def summary(
+    fault: str, verdict: Verdict = Verdict.DONE, reasons: tuple[str, ...] = (), zero: float = 0.0
+) -> RunSummary:
+    case = Case(REQUEST, planned_faults=(PlannedFault.parse(fault),))
     return RunSummary(case, verdict, build_reasons(*reasons), (), (zero, 0.0), zero, 0.0, 0, (), "", 0.0)
 
 

@@ -76,12 +76,18 @@ def test_at_option_attributes_failure_to_fault_like_full_rehearsal() -> None:
 @pytest.mark.slow
 def test_shrinking_does_not_turn_failure_into_exempt_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """Only the fault at step 21 counts here, so the report must not move it to step 20, where it fails too."""
-    case = Case(PlanRequest("guarded", "remove", THIRD), hits=(PlannedFault.parse(f"21:before:wipe@{SECOND}"),))
+    case = Case(
+        PlanRequest("guarded", "remove", THIRD), planned_faults=(PlannedFault.parse(f"21:before:wipe@{SECOND}"),)
+    )
     monkeypatch.setattr(worker_pool, "run", lambda *_: iter([single_run.run(case)]))
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
-    monkeypatch.setattr(Controls, "attribution_reason", lambda _, run: "" if run.case.hits == case.hits else "exempt")
+    monkeypatch.setattr(
+        Controls,
+        "attribution_reason",
+        lambda _, run: "" if run.case.planned_faults == case.planned_faults else "exempt",
+    )
     (failure,) = json.loads(ovnswap(*ONE_CRASH, "-o", "json").stdout)["failing"]
-    assert failure["replay"].endswith(str(case.hits[0]))
+    assert failure["replay"].endswith(str(case.planned_faults[0]))
 
 
 @pytest.mark.slow
@@ -124,7 +130,7 @@ def test_reports_name_ovs_bug(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def run_with_bug(case: Case, *arguments: str, **options: bool) -> RunSummary:
         result = run(case, *arguments, **options)
-        has_bug = case.hits and case.spec.versions.ovs == "3.5"
+        has_bug = case.planned_faults and case.spec.versions.ovs == "3.5"
         return replace(result, verdict=Verdict.UNSAFE, problems=build_reasons(LOST_ENTRY)) if has_bug else result
 
     monkeypatch.setattr(single_run, "run", run_with_bug)

@@ -22,7 +22,7 @@ def test_removal_resumes_if_another_run_has_reverted_clients():
     spec = ClusterSpec(members=5, versions=Versions((1, 20), "v1.15.9", "3.5.4"))
     case = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane"), spec)
     with closing(open_lab(case)) as lab:
-        steps = build_plan(case.wanted, lab.view(), lab.files).steps
+        steps = build_plan(case.request, lab.view(), lab.files).steps
     rollout = next(number for number, step in enumerate(steps, 1) if isinstance(step, RolloutStatus))
-    run = single_run.run(replace(case, hits=(PlannedFault(rollout, Position.BEFORE, "other-operator"),)))
+    run = single_run.run(replace(case, planned_faults=(PlannedFault(rollout, Position.BEFORE, "other-operator"),)))
     assert (run.verdict, run.reasons) == (Verdict.DONE, ())

@@ -33,8 +33,10 @@ DOCUMENTED = Case(
 )
 
 
-def rehearse(case: Case, *hits: str) -> single_run.RunSummary:
-    return single_run.run(Case(case.wanted, case.spec, tuple(PlannedFault.parse(hit) for hit in hits), case.seed))
+def rehearse(case: Case, *planned_faults: str) -> single_run.RunSummary:
+    return single_run.run(
+        Case(case.request, case.spec, tuple(PlannedFault.parse(fault) for fault in planned_faults), case.seed)
+    )
 
 
 @functools.cache
@@ -42,9 +44,9 @@ def fault_free_removal() -> single_run.RunSummary:
     return rehearse(REMOVE)
 
 
-def event_log(case: Case, *hits: str) -> tuple[tuple[float, str], ...]:
+def event_log(case: Case, *planned_faults: str) -> tuple[tuple[float, str], ...]:
     """Run the case with the given faults and return its event log."""
-    case = Case(case.wanted, case.spec, tuple(PlannedFault.parse(hit) for hit in hits), case.seed)
+    case = Case(case.request, case.spec, tuple(PlannedFault.parse(fault) for fault in planned_faults), case.seed)
     return tuple((event.at, event.text) for event in single_run.run(case, tell=True).story)
 
 
@@ -62,14 +64,14 @@ def test_fault_free_removal_is_done_and_keeps_quorum() -> None:
 
 
 @pytest.mark.sampled("searches", 6)
-@pytest.mark.parametrize("fault", [name for name, t in catalogue.FAULTS.items() if t.hands is None])
+@pytest.mark.parametrize("fault", [name for name, t in catalogue.FAULTS.items() if t.operator_fault is None])
 def test_every_node_fault_has_measurable_effect(fault: str) -> None:
     """Each fault hits the leader while a pod is being replaced."""
     number = step(REMOVE, "roll pod 1 of 3")
-    baseline, hit = fault_free_removal(), rehearse(REMOVE, f"{number}:during:{fault}@{FIRST}")
-    assert hit.verdict is not Verdict.VOID
-    assert hit.digest != baseline.digest
-    assert (hit.stalls, hit.at_zero, hit.without) != (baseline.stalls, baseline.at_zero, baseline.without)
+    baseline, faulty = fault_free_removal(), rehearse(REMOVE, f"{number}:during:{fault}@{FIRST}")
+    assert faulty.verdict is not Verdict.VOID
+    assert faulty.digest != baseline.digest
+    assert (faulty.stalls, faulty.at_zero, faulty.without) != (baseline.stalls, baseline.at_zero, baseline.without)
 
 
 SURVIVABLE_OPERATOR_FAULTS = [
@@ -138,7 +140,7 @@ def test_fault_target_nb_leader_is_resolved_at_injection_time() -> None:
     ("role", "node"), [("leaver", THIRD), ("first", FIRST), ("sb-leader", FIRST), ("nb-follower", SECOND)]
 )
 def test_fault_target_given_as_role_selects_expected_node(role: str, node: str) -> None:
-    expected = f"{node}: {catalogue.get_fault('crash').words}"
+    expected = f"{node}: {catalogue.get_fault('crash').description}"
     assert any(event.startswith(expected) for _, event in event_log(REMOVE, f"1:before:crash@{role}"))
 
 
@@ -201,7 +203,7 @@ def test_second_cluster_makes_run_unsafe() -> None:
 
 
 def test_run_digest_is_independent_of_hash_seed() -> None:
-    case = Case(REMOVE.wanted, REMOVE.spec, (PlannedFault(9, Position.DURING, "crash", FIRST),), 1)
+    case = Case(REMOVE.request, REMOVE.spec, (PlannedFault(9, Position.DURING, "crash", FIRST),), 1)
     expected_digest = single_run.run(case).digest
     code = (
         "import pickle, sys; from harness.rehearsal import single_run; "
@@ -252,7 +254,10 @@ def test_forked_runs_match_independent_runs(case: Case) -> None:
         f"99:before:pause@{FIRST}",
     )
     each = [PlannedFault.parse(name) for name in names]
-    cases = [replace(case, hits=hits) for hits in [*((item,) for item in each), (each[1], each[0]), ()]]
+    cases = [
+        replace(case, planned_faults=planned_faults)
+        for planned_faults in [*((item,) for item in each), (each[1], each[0]), ()]
+    ]
     summaries: dict[Case, Any] = {}
     forked_runs.run(cases, summaries, worker_pool.never)
     assert [replace(item, cpu=0.0) for item in summaries.values()] == [
@@ -261,9 +266,9 @@ def test_forked_runs_match_independent_runs(case: Case) -> None:
     assert set(summaries) == set(cases[:-1])
 
 
-@pytest.mark.parametrize("hit", [f"12:during:crash@{FIRST}", "3:before:operator-dies", f"23:after:one-way@{SECOND}"])
-def test_planned_fault_round_trips_through_text(hit: str) -> None:
-    assert str(PlannedFault.parse(hit)) == hit
+@pytest.mark.parametrize("fault", [f"12:during:crash@{FIRST}", "3:before:operator-dies", f"23:after:one-way@{SECOND}"])
+def test_planned_fault_round_trips_through_text(fault: str) -> None:
+    assert str(PlannedFault.parse(fault)) == fault
 
 
 @pytest.mark.parametrize(

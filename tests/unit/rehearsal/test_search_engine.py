@@ -41,7 +41,7 @@ def test_ctrl_c_during_simulated_run_propagates_to_caller(
 @pytest.mark.sampled("searches", 6)
 def test_rerun_reports_only_runs_with_different_digest() -> None:
     summaries = [
-        single_run.run(replace(REMOVE, hits=(PlannedFault.parse(f"3:before:{name}"),)))
+        single_run.run(replace(REMOVE, planned_faults=(PlannedFault.parse(f"3:before:{name}"),)))
         for name in ("reset", "lost-answer")
     ]
     digests = [(summary.case, summary.digest) for summary in summaries]
@@ -72,16 +72,23 @@ def test_determinism_check_reruns_all_failures_and_some_passes_in_shuffled_order
 @pytest.mark.sampled("searches", 6)
 def test_shrink_removes_everything_irrelevant_to_failure() -> None:
     """Wiping the first server causes a second cluster regardless of other faults, delays or a fourth member."""
-    hits = tuple(
+    planned_faults = tuple(
         PlannedFault.parse(text)
         for text in (f"1:before:pause@{THIRD}", f"2:before:wipe@{FIRST}", "4:before:lost-answer")
     )
     failed = single_run.run(
-        replace(REMOVE, spec=ClusterSpec(members=4, spares=1, versions=V1_13_OVS_3_1), hits=hits, seed=11)
+        replace(
+            REMOVE,
+            spec=ClusterSpec(members=4, spares=1, versions=V1_13_OVS_3_1),
+            planned_faults=planned_faults,
+            seed=11,
+        )
     )
     assert failed.reasons[0].startswith("S15")
     result = shrink.shrink(failed)
-    assert [str(hit) for hit in result.case.hits] == [f"1:before:wipe@{FIRST}"], "the fault moves to the earliest step"
+    assert [str(fault) for fault in result.case.planned_faults] == [f"1:before:wipe@{FIRST}"], (
+        "the fault moves to the earliest step"
+    )
     assert (result.case.source, result.is_complete) == (ScheduleSource(), True)
     assert (result.case.spec.members, result.case.spec.spares) == (3, 0)
     assert single_run.run(result.case).digest == result.summary.digest
@@ -113,29 +120,29 @@ def test_minimize_keeps_only_required_items() -> None:
 def test_fault_at_election_is_injected_when_new_leader_is_elected() -> None:
     """The leader is partitioned. A second node is partitioned before the new leader's first entry reaches it."""
     base = Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1))
-    hits = (
+    planned_faults = (
         PlannedFault.parse(f"2:before:partition@{FIRST}"),
         PlannedFault.parse("2:elected:partition@kube-ovn-control-plane2"),
     )
-    summary = single_run.run(replace(base, hits=hits), tell=True)
+    summary = single_run.run(replace(base, planned_faults=planned_faults), tell=True)
     at = {event.text.partition(":")[0]: event.at for event in summary.story if "is partitioned" in event.text}
     assert set(at) == {FIRST, "kube-ovn-control-plane2"}
     assert 0 < at["kube-ovn-control-plane2"] < 12, "the second fault follows one election later"
-    first_fault_only = hunt.run_and_record_states(replace(base, hits=hits[:1]))
+    first_fault_only = hunt.run_and_record_states(replace(base, planned_faults=planned_faults[:1]))
     assert first_fault_only.elections, "the first fault causes the election"
     assert summary.digest != first_fault_only.digest
 
 
 def test_run_does_not_count_if_fault_waits_for_election_that_never_happens() -> None:
-    hit = PlannedFault.parse(f"1:elected:crash@{FIRST}")
+    fault = PlannedFault.parse(f"1:elected:crash@{FIRST}")
     summary = single_run.run(
-        Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1), (hit,))
+        Case(PlanRequest("careless", "kick", THIRD), ClusterSpec(members=4, versions=V1_13_OVS_3_1), (fault,))
     )
     assert summary.verdict is Verdict.VOID
 
 
 def test_operator_fault_cannot_be_planned_at_election() -> None:
     assert str(PlannedFault.parse(f"3:elected:crash@{FIRST}")) == f"3:elected:crash@{FIRST}"
-    assert PlannedFault.parse("3:before:operator-dies").trouble == "operator-dies"
+    assert PlannedFault.parse("3:before:operator-dies").fault_name == "operator-dies"
     with pytest.raises(BadInput, match="'3:elected:operator-dies'"):
         PlannedFault.parse("3:elected:operator-dies")

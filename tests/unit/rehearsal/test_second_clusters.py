@@ -56,7 +56,7 @@ class _HideLeaderFromFirst(steps.Step):
 
 def plan_of(case: Case) -> Plan:
     with closing(open_lab(case)) as lab:
-        return build_plan(case.wanted, lab.view(), lab.files)
+        return build_plan(case.request, lab.view(), lab.files)
 
 
 def wipe_first_member(step: steps.Step, position: Position, *, leader: str) -> RunSummary:
@@ -110,7 +110,7 @@ def test_wipe_during_transfer_fails_if_idle_cluster_survives_it() -> None:
 @pytest.mark.slow
 def test_wipe_fails_procedure_that_hides_leader_from_first_member() -> None:
     run = wipe_first_member(_HideLeaderFromFirst(), Position.AFTER, leader=SECOND)
-    assert "S15" not in violated_invariants(single_run.run(replace(run.case, hits=()))), (
+    assert "S15" not in violated_invariants(single_run.run(replace(run.case, planned_faults=()))), (
         "the second cluster needs the fault"
     )
     assert "S15" in violated_invariants(run)
@@ -121,7 +121,7 @@ def test_wipe_fails_procedure_that_hides_leader_from_first_member() -> None:
 def test_removal_passes_if_first_member_is_wiped_during_transfer_before_second_restart() -> None:
     case = Case(PlanRequest("guarded", "remove", THIRD), replace(SPEC, versions=replace(V1_16_2, kubernetes=(1, 34))))
     restarts = [number for number, step in enumerate(plan_of(case).steps, 1) if isinstance(step, steps.RollNextPod)]
-    run = single_run.run(replace(case, hits=(PlannedFault(restarts[1], Position.DURING, "wipe", FIRST),)))
+    run = single_run.run(replace(case, planned_faults=(PlannedFault(restarts[1], Position.DURING, "wipe", FIRST),)))
     assert "S15" in violated_invariants(run)
     assert mentions(CONTROLS.attribution_reason(run), "wipe", "transfer", "idle")
 
@@ -132,7 +132,7 @@ def test_change_keeps_files_of_first_node_if_installer_restores_it_before_cleanu
     case = Case(PlanRequest("guarded", verb, FIRST, NEW if verb == "replace" else ""), SPEC)
     numbered = enumerate(plan_of(case).steps, 1)
     clear = next(number for number, step in numbered if isinstance(step, steps.ClearFiles) and step.node == FIRST)
-    run = single_run.run(replace(case, hits=(PlannedFault(clear, Position.BEFORE, "reinstall"),)))
+    run = single_run.run(replace(case, planned_faults=(PlannedFault(clear, Position.BEFORE, "reinstall"),)))
     assert run.ends[0] == "stopped"
     assert not run.has_failed, run.reasons
 
@@ -163,7 +163,7 @@ def test_final_quorum_loss_without_second_cluster_is_not_explained_by_temporary_
 def test_replacement_passes_if_first_member_is_wiped_during_transfer_before_kick() -> None:
     case = Case(PlanRequest("guarded", "replace", FIRST, NEW), SPEC)
     kick = next(number for number, step in enumerate(plan_of(case).steps, 1) if isinstance(step, steps.Remove))
-    run = single_run.run(replace(case, hits=(PlannedFault(kick, Position.DURING, "wipe", SECOND),)))
+    run = single_run.run(replace(case, planned_faults=(PlannedFault(kick, Position.DURING, "wipe", SECOND),)))
     assert "S15" in violated_invariants(run)
     assert mentions(CONTROLS.attribution_reason(run), "wipe", "transfer", "idle")
 
@@ -173,6 +173,6 @@ def test_replacement_stops_and_finishes_on_rerun_if_wiped_old_node_rejoins_after
     """The old pod lists itself and the leader, so it joins again with new server IDs."""
     case = Case(PlanRequest("guarded", "replace", SECOND, NEW), SPEC)
     last_kick = max(number for number, step in enumerate(plan_of(case).steps, 1) if isinstance(step, steps.Remove))
-    run = single_run.run(replace(case, hits=(PlannedFault(last_kick, Position.DURING, "wipe", SECOND),)))
+    run = single_run.run(replace(case, planned_faults=(PlannedFault(last_kick, Position.DURING, "wipe", SECOND),)))
     assert (run.verdict, run.ends) == (Verdict.DONE, ("stopped", "done"))
     assert run.lowest >= 0

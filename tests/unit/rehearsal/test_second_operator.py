@@ -18,10 +18,10 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.faults import second_operator
 from harness.rehearsal.faults.second_operator import SecondOperator
 from harness.rehearsal.single_run import Verdict
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 
 OLD_NODE = "kube-ovn-control-plane3"
-CONCURRENT_REMOVALS = hit(
+CONCURRENT_REMOVALS = with_fault(
     Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=5, versions=V1_13_OVS_3_1), pace=15.0),
     "roll pod 4:during:other-operator",
 )
@@ -65,7 +65,7 @@ def test_second_operator_is_done_only_when_planner_reports_nothing_to_do(error: 
 
 def test_run_is_stuck_if_rerun_cannot_be_planned(monkeypatch: pytest.MonkeyPatch) -> None:
     """The first attempt is interrupted, and every later attempt fails with BadInput."""
-    stopped = hit(
+    stopped = with_fault(
         Case(PlanRequest("guarded", "remove", OLD_NODE), ClusterSpec(members=3, versions=V1_13_OVS_3_1)),
         "pause:before:operator-dies",
     )

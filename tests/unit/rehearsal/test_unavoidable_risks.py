@@ -33,7 +33,7 @@ CONTROLS = Controls()
 
 
 def rehearse(case: Case, fault: str) -> RunSummary:
-    return CONTROLS.attribute_failure(single_run.run(step_lookup.hit(case, fault)))
+    return CONTROLS.attribute_failure(single_run.run(step_lookup.with_fault(case, fault)))
 
 
 def describe_departure(cluster: Cluster) -> FaultContext:
@@ -97,11 +97,11 @@ def test_wipe_is_exempt_only_in_state_that_change_cannot_avoid(case: Case, fault
 @pytest.mark.parametrize(("delay", "verdict"), [(5, Verdict.LAID), (120, Verdict.STUCK)])
 def test_wipe_fails_removal_that_delays_kick_of_stopped_member(delay: int, verdict: Verdict) -> None:
     with closing(open_lab(REMOVE)) as lab:
-        plan = build_plan(REMOVE.wanted, lab.view(), lab.files)
+        plan = build_plan(REMOVE.request, lab.view(), lab.files)
     kick = next(index for index, step in enumerate(plan.steps) if isinstance(step, steps.Remove))
     delayed = replace(plan, steps=(*plan.steps[:kick], steps.Sleep(delay), *plan.steps[kick:]))
     fault = PlannedFault(kick + 1, Position.AFTER, "wipe", THIRD)
-    run = single_run.run(Case(replace(REMOVE.wanted, given=delayed), SPEC, (fault,)))
+    run = single_run.run(Case(replace(REMOVE.request, given=delayed), SPEC, (fault,)))
     assert run.ends_without_quorum
     assert CONTROLS.attribute_failure(run).verdict is verdict
 
@@ -110,10 +110,10 @@ def test_wipe_fails_removal_that_delays_kick_of_stopped_member(delay: int, verdi
 def test_wipe_fails_replacement_that_stops_old_member_before_new_one_joins() -> None:
     """A replacement never needs fewer than three running members, so the risk of a removal is avoidable in it."""
     with closing(open_lab(REMOVE)) as lab:
-        removal = build_plan(REMOVE.wanted, lab.view(), lab.files)
+        removal = build_plan(REMOVE.request, lab.view(), lab.files)
     kick = next(number for number, step in enumerate(removal.steps, 1) if isinstance(step, steps.Remove))
     # The run stops at the kick, so the plan needs no steps for the new member.
-    request = replace(REPLACE.wanted, given=replace(removal, verb=REPLACE.wanted.verb))
+    request = replace(REPLACE.request, given=replace(removal, verb=REPLACE.request.verb))
     run = single_run.run(Case(request, SPEC, (PlannedFault(kick, Position.BEFORE, "wipe", THIRD),)))
     assert run.ends_without_quorum
     assert run.moments[0].seconds_awaiting_kick is not None
@@ -132,10 +132,10 @@ def test_change_stops_if_disk_fills_while_last_restarted_member_catches_up(case:
 def test_late_interference_fails_procedure_that_makes_it_worse() -> None:
     """The extra step acts only if the rollout is paused, so the procedure passes without the fault."""
     with closing(open_lab(REMOVE)) as lab:
-        plan = build_plan(REMOVE.wanted, lab.view(), lab.files)
+        plan = build_plan(REMOVE.request, lab.view(), lab.files)
     fault = PlannedFault(len(plan.steps), Position.AFTER, "foreign-pause")
     for last_step, verdict in ((steps.ListPods(), Verdict.LAID), (_RelabelIfPaused(), Verdict.STUCK)):
-        request = replace(REMOVE.wanted, given=replace(plan, steps=(*plan.steps, last_step)))
+        request = replace(REMOVE.request, given=replace(plan, steps=(*plan.steps, last_step)))
         assert single_run.run(Case(request, SPEC)).verdict is Verdict.DONE
         assert CONTROLS.attribute_failure(single_run.run(Case(request, SPEC, (fault,)))).verdict is verdict
 

@@ -24,7 +24,7 @@ WAITS = "crash waits until a node has the role"
 def rehearse(step: Step, *faults: str) -> RunSummary:
     plan = Plan("control", PlanVerb.LOOK, None, None, (step,))
     request = PlanRequest("control", PlanVerb.LOOK, "", given=plan)
-    return single_run.run(Case(request, LAB, hits=tuple(map(PlannedFault.parse, faults))), tell=True)
+    return single_run.run(Case(request, LAB, planned_faults=tuple(map(PlannedFault.parse, faults))), tell=True)
 
 
 def times_of(summary: RunSummary, text: str) -> list[float]:
@@ -32,8 +32,8 @@ def times_of(summary: RunSummary, text: str) -> list[float]:
 
 
 def crashes(summary: RunSummary) -> list[tuple[float, str]]:
-    words = get_fault("crash").words
-    return [(event.at, event.text.partition(":")[0]) for event in summary.story if event.text.endswith(words)]
+    description = get_fault("crash").description
+    return [(event.at, event.text.partition(":")[0]) for event in summary.story if event.text.endswith(description)]
 
 
 @pytest.mark.parametrize("step", [AwaitInOrder(), Sleep(300)], ids=["polling", "sleeping"])

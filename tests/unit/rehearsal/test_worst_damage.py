@@ -74,7 +74,7 @@ def test_failure_groups_do_not_depend_on_node_names() -> None:
 @pytest.mark.slow
 def test_guarded_removal_completes_after_failed_call() -> None:
     request = PlanRequest("guarded", "remove", ClusterSpec(versions=V1_13_OVS_3_1).node_names()[2])
-    summary = single_run.run(Case(request, hits=(PlannedFault.parse("5:before:failed-call"),)))
+    summary = single_run.run(Case(request, planned_faults=(PlannedFault.parse("5:before:failed-call"),)))
     assert summary.verdict is Verdict.DONE
 
 

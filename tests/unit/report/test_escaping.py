@@ -99,13 +99,13 @@ def plans(payload: str) -> list[tuple[Plan, ClusterView]]:
     """
     clean = healthy(3, 1, extra_workloads=True).view()
     view = with_payload(clean, payload)
-    leaver, spare = names_of(4)[2:]
+    old_node, spare = names_of(4)[2:]
     about = Target("node" + payload, "address" + payload)
     everything = Plan("guarded", "remove", about, None, every_step(payload), "order" + payload, ("note" + payload,))
     pairs = [(everything, view)]
     pairs += [
         (with_payload(plan, payload), view)
-        for plan in (guarded.replace(clean, leaver, spare), documented.remove(clean, leaver))
+        for plan in (guarded.replace(clean, old_node, spare), documented.remove(clean, old_node))
     ]
     copied = replace(
         everything, steps=tuple(build_unchecked_step(Backup, Database.NB, node.name) for node in view.nodes[:3])

@@ -73,7 +73,7 @@ def test_scrollable_elements_are_keyboard_focusable() -> None:
 
 @pytest.mark.parametrize("hostile", ["<script>alert(1)</script>", '"><img src=x onerror=y>', "a & b <c>"])
 def test_report_escapes_cluster_data(hostile: str) -> None:
-    html = render(page(recording(words=hostile)))
+    html = render(page(recording(description=hostile)))
     reader = Reader(html)
     assert {tag for tag, _ in reader.elements}.isdisjoint({"script", "img"})
     assert hostile in reader.text

@@ -102,10 +102,10 @@ def test_grid_shows_pair_in_both_cells_with_both_faults() -> None:
 
 
 def test_grid_separates_unselected_faults_from_inapplicable_faults() -> None:
-    grid = build_page(runs=(), troubles=("command-fails",)).grid
+    grid = build_page(runs=(), fault_names=("command-fails",)).grid
     assert set(grid.columns) == {*FAULTS, "command-fails"}
     assert [find_cell(grid, 1, fault).mark for fault in ("crash", "command-fails")] == ["?", ""]
-    with_command = build_grid(build_rehearsal((), troubles=("command-fails",)), STEPS)
+    with_command = build_grid(build_rehearsal((), fault_names=("command-fails",)), STEPS)
     assert find_cell(with_command, 1, "command-fails").mark == "?"
 
 

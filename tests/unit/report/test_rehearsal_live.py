@@ -14,7 +14,7 @@ from harness.report.rehearsal_live import RehearsalLive
 from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane3"
-CASE = Case(PlanRequest("guarded", "remove", NODE), hits=(PlannedFault.parse(f"3:before:wipe@{NODE}"),))
+CASE = Case(PlanRequest("guarded", "remove", NODE), planned_faults=(PlannedFault.parse(f"3:before:wipe@{NODE}"),))
 
 
 def render_text(live: RehearsalLive) -> str:

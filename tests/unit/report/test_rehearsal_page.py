@@ -47,7 +47,7 @@ def test_results_put_fault_free_times_next_to_worst_cases(page: Page) -> None:
     times, outcomes = page.sections[0].tables
     assert times.heads[1:3] == ("without faults", "worst case with one fault")
     assert [row[1:3] for row in times.rows] == [("2 s", "48 s"), ("37 s", "412 s"), ("0 s", "11 s")]
-    assert mentions(times.rows[0][3], "bridge", "ams-1", "9", FAULTS["bridge"].words)
+    assert mentions(times.rows[0][3], "bridge", "ams-1", "9", FAULTS["bridge"].description)
     *parts, total = (int(row[1]) for row in outcomes.rows)
     assert sum(parts) == total == len(RUNS)
 
@@ -69,7 +69,7 @@ def test_results_have_no_worst_case_without_runs() -> None:
 def test_fault_table_explains_each_fault_of_pair() -> None:
     paired = build_page(runs=(faulty_run("9:during:bridge@ams-1", "9:during:foreign-pause"),), pairs="covering")
     (table,) = paired.sections[-1].tables
-    assert [row[:2] for row in table.rows] == [(name, FAULTS[name].words) for name in ("bridge", "foreign-pause")]
+    assert [row[:2] for row in table.rows] == [(name, FAULTS[name].description) for name in ("bridge", "foreign-pause")]
     assert "two faults" in paired.sections[0].tables[0].heads[2]
 
 
@@ -86,10 +86,10 @@ def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
     text = section_text(page, "Remaining risks")
     assert mentions(text, "37 s", "step 9")
     exempt = section_text(page, "Remaining risks: exempt runs")
-    assert mentions(exempt, "wipe", FAULTS["wipe"].words, "no leader", "also when idle")
+    assert mentions(exempt, "wipe", FAULTS["wipe"].description, "no leader", "also when idle")
     labels = {row[0] for row in page.sections[3].tables[0].rows}
     assert labels >= {"exposure", "quorum loss", "unfinished change", "exempt runs"}
-    narrow = build_page(troubles=("bridge",))
+    narrow = build_page(fault_names=("bridge",))
     assert narrow.verdict == "incomplete"
     assert {row[0] for row in narrow.sections[3].tables[0].rows} - labels == {"incomplete coverage"}
 

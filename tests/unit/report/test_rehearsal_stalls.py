@@ -113,7 +113,7 @@ def test_page_has_stalls_and_exempt_runs_before_cluster_facts() -> None:
 @pytest.mark.parametrize("is_complete", [True, False])
 def test_first_round_has_gaps_only_if_fault_is_missing_at_step(is_complete: bool) -> None:
     at_start = [fault.name for fault in MISCONFIGURATIONS]
-    rehearsal = build_rehearsal(troubles=(*FAULTS, *at_start), changing={5: "label"}, cells=42, stopped="--runs 42")
+    rehearsal = build_rehearsal(fault_names=(*FAULTS, *at_start), changing={5: "label"}, cells=42, stopped="--runs 42")
     rehearsal.tally.tried |= {(1, name) for name in at_start} | {(5, name) for name in FAULTS}
     if not is_complete:
         rehearsal.tally.tried.remove((5, "crash"))
@@ -149,7 +149,9 @@ def test_event_log_names_node_for_every_stop_reason(reason: StopReason) -> None:
 
 def build_case(*faults: str, members: int = 3) -> Case:
     return replace(
-        CASE, spec=ClusterSpec(members=members, versions=V1_13_OVS_3_1), hits=tuple(map(PlannedFault.parse, faults))
+        CASE,
+        spec=ClusterSpec(members=members, versions=V1_13_OVS_3_1),
+        planned_faults=tuple(map(PlannedFault.parse, faults)),
     )
 
 

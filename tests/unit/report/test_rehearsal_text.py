@@ -18,13 +18,13 @@ NODE = "kube-ovn-control-plane3"
 
 
 def planned_fault(name: str) -> PlannedFault:
-    return PlannedFault.parse(f"3:before:{name}" + (f"@{NODE}" if FAULTS[name].hands is None else ""))
+    return PlannedFault.parse(f"3:before:{name}" + (f"@{NODE}" if FAULTS[name].operator_fault is None else ""))
 
 
 def tally(*runs: tuple[Verdict, float, tuple[str, ...]]) -> RehearsalTally:
     totals = RehearsalTally()
     for verdict, stall, names in runs:
-        case = Case(PlanRequest("guarded", "remove", NODE), hits=tuple(planned_fault(name) for name in names))
+        case = Case(PlanRequest("guarded", "remove", NODE), planned_faults=tuple(planned_fault(name) for name in names))
         reasons = ("the explanation", "nb has no leader") if verdict is Verdict.LAID else ("nb has no leader",)
         totals.add(RunSummary(case, verdict, build_reasons(*reasons), (), (stall, 1.0), 0.0, 0.0, 0, (), "", 0.0))
     return totals

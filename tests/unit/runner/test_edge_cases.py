@@ -88,9 +88,9 @@ def test_rollout_step_removes_pod_of_old_node_if_it_is_next_or_last(number, vict
 
 def test_rollout_step_allows_missing_label_only_on_old_node():
     view = healthy(3).label(C, None).crash(C).view()
-    steps.RollNextPod(3, 3, leaver=AT[C]).tend(None, view)
+    steps.RollNextPod(3, 3, leaver=AT[C]).while_waiting(None, view)
     with pytest.raises(StepFailed, match=f"kubectl label node {C} kube-ovn/role=master"):
-        steps.RollNextPod(3, 3).tend(None, view)
+        steps.RollNextPod(3, 3).while_waiting(None, view)
 
 
 def test_keep_pod_for_last_step_orders_pods_by_ready_time():

@@ -156,7 +156,7 @@ def test_client_that_skips_writes_measures_whole_stall_of_sb(lab, cause):
             lab.delete_pods("ovs")
 
     members, client = ",".join(lab.view().node_ips), lab.client()
-    client.start(sparing=True)
+    client.start(skips_idle_writes=True)
     lab.sleep(33)
     set_broken(True)
     lab.sleep(25)

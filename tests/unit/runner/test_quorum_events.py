@@ -135,7 +135,7 @@ def test_time_without_quorum_does_not_depend_on_how_procedure_waits(sim):
     plan = documented.remove(sim.view(), B)
     position = max(n for n, step in enumerate(plan.steps) if "NODE_IPS" in step.as_dict().values()) + 1
     sleeping = replace(plan, steps=(*plan.steps[:position], steps.Sleep(500), *plan.steps[position:]))
-    polled, slept = (single_run.run(Case(replace(REMOVAL.wanted, given=given))) for given in (plan, sleeping))
+    polled, slept = (single_run.run(Case(replace(REMOVAL.request, given=given))) for given in (plan, sleeping))
     assert slept.verdict is Verdict.UNSAFE
     assert slept.without == pytest.approx(polled.without, abs=TIMER_PHASE)
 

@@ -12,11 +12,11 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.runner.recorder import MAX_MESSAGES, MIN_MESSAGES, RunRecorder
-from tests.support.step_lookup import hit
+from tests.support.step_lookup import with_fault
 from tests.support.views import healthy, names_of
 
 A, B, C = names_of(3)
-CASE = hit(Case(PlanRequest("documented", "remove", C), seed=1), f"delete pods app=ovs:during:wipe@{A}")
+CASE = with_fault(Case(PlanRequest("documented", "remove", C), seed=1), f"delete pods app=ovs:during:wipe@{A}")
 
 
 def test_recording_does_not_change_run() -> None:
@@ -79,7 +79,7 @@ def test_recorder_keeps_last_messages_if_none_are_near_violation() -> None:
         recorder.record_message(RecordedMessage(number / 10, Database.NB, "x", "y", str(number)))
     recorder.record_event(50.0, MarkKind.BAD, "no quorum")
     messages = recorder.recording("sim", "unsafe", ()).messages
-    assert [message.words for message in messages] == [str(number) for number in range(100 - MIN_MESSAGES, 100)]
+    assert [message.description for message in messages] == [str(number) for number in range(100 - MIN_MESSAGES, 100)]
 
 
 def test_describe_message_summarizes_raft_messages_and_omits_heartbeats() -> None:

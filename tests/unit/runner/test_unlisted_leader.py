@@ -80,7 +80,7 @@ def test_log_records_only_periods_without_listed_leader() -> None:
 )
 def test_revert_does_not_stall_writes_until_timeout(request_: PlanRequest, fault: str) -> None:
     spec = ClusterSpec(members=3, spares=1, versions=Versions((1, 36), "v1.16.2", "3.5.4"))
-    run = replay_case(Case(replace(request_, fewest_restarts=True), spec, hits=(PlannedFault.parse(fault),)))
+    run = replay_case(Case(replace(request_, fewest_restarts=True), spec, planned_faults=(PlannedFault.parse(fault),)))
     assert (run.verdict, run.ends[0]) == (Verdict.DONE, "stopped")
     assert max(run.stalls) < 45
     assert not run.stalls_until_rerun

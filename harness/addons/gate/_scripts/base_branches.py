@@ -18,12 +18,12 @@ from harness.rehearsal.case import Case
 
 
 def list_unreached_commands(
-    baseline: Subject, case: Case, should_stop: Callable[[], bool], *, way: str
+    baseline: Subject, case: Case, should_stop: Callable[[], bool], *, execution_method: str
 ) -> tuple[str, ...]:
     """Return the text of each destructive command that ``baseline`` does not run, and of the calls that lead to it.
 
-    ``case`` is the procedure's first fault-free case, and ``way`` is its required execution method. The text of the
-    base is not enough, because a pull request may move a command that used to run into a branch that never does.
+    ``case`` is the procedure's first fault-free case, and ``execution_method`` is the method it requires. The text of
+    the base is not enough, because a pull request may move a command that used to run into a branch that never does.
     """
     if baseline.is_plan:
         return ()
@@ -31,12 +31,20 @@ def list_unreached_commands(
     try:
         with use_stubs(baseline.stubs):
             if baseline.procedure == ProcedureName.SCRIPT:
-                script = Script(path, baseline.arguments, baseline.data, way)
+                script = Script(path, baseline.arguments, baseline.data, execution_method)
                 spec = replace(infer_program_lab(baseline), versions=case.spec.versions)
             else:
                 script = Script.from_procedure(path, baseline.data, baseline.verb)
             run = script.run(replace(case, spec=spec or case.spec), should_stop)
-            report = check_branches(path, baseline.data, script.arguments, [run], spec, should_stop, way=script.way)
+            report = check_branches(
+                path,
+                baseline.data,
+                script.arguments,
+                [run],
+                spec,
+                should_stop,
+                execution_method=script.execution_method,
+            )
     except BadInput:
         return ()
     if should_stop():  # An interrupted run leaves commands unreached that the base does run.

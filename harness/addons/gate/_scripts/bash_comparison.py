@@ -70,7 +70,7 @@ def check_against_bash(
         _compare_runs(interpreted, real, is_interrupted=should_stop()), seconds=time.monotonic() - started_at
     )
     if check.outcome is BashOutcome.DIFFERENT:
-        return replace(real, way=f"{SANDBOX} (the built-in interpreter differs from bash)"), check
+        return replace(real, execution_method=f"{SANDBOX} (the built-in interpreter differs from bash)"), check
     return interpreted, check
 
 

@@ -13,7 +13,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import is_same_failure
 from harness.rehearsal.single_run import RunSummary, Verdict
 
-_IDLE_SCRIPT = Script(Path("control.sh"), data=b"#!/bin/bash\nsleep 1\n", way=INTERPRETED)
+_IDLE_SCRIPT = Script(Path("control.sh"), data=b"#!/bin/bash\nsleep 1\n", execution_method=INTERPRETED)
 
 
 class ScriptExemptions:
@@ -32,20 +32,23 @@ class ScriptExemptions:
             return reason
         if is_stuck_pair(stage, run):
             return PAIR_LOSES_QUORUM if self._run_control(run.case).ends_without_quorum else ""
-        if len(run.case.hits) != 1 or not run.has_failed:
+        if len(run.case.planned_faults) != 1 or not run.has_failed:
             return ""
         # A run that loses rows, or in which the script causes a quorum loss, is unsafe instead of stuck.
         is_intact = run.verdict is Verdict.STUCK and not run.ends_without_quorum
-        if is_intact and run.case.hits[0].node and self._has_stopped(run.case):
+        if is_intact and run.case.planned_faults[0].node and self._has_stopped(run.case):
             return CANNOT_RESUME
         control = self._run_control(run.case)
         if control.has_failed and is_same_failure(run, control):
-            return f"{run.case.hits[0].trouble} causes the same failure in the initial cluster without a procedure"
+            fault_name = run.case.planned_faults[0].fault_name
+            return f"{fault_name} causes the same failure in the initial cluster without a procedure"
         return ""
 
     def _run_control(self, case: Case) -> RunSummary:
-        hits = tuple(PlannedFault(0, Position.BEFORE, hit.trouble, hit.node) for hit in case.hits)
-        control = Case(SCRIPT_REQUEST, case.spec, hits, moved=case.moved)
+        planned_faults = tuple(
+            PlannedFault(0, Position.BEFORE, fault.fault_name, fault.node) for fault in case.planned_faults
+        )
+        control = Case(SCRIPT_REQUEST, case.spec, planned_faults, moved=case.moved)
         if control not in self._controls:
             self._controls[control] = summarize_script_run(control, _IDLE_SCRIPT.run(control, self._should_stop))
         return self._controls[control]

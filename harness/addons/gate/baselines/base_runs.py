@@ -56,7 +56,9 @@ class BaseRuns:
         confirmed = set()
         # Once a run is new, other schedules for the same kind of failure cannot change the verdict. Start with the
         # simplest runs, because reports show those.
-        for run in sorted(others, key=lambda run: (len(run.case.hits), run.case.seed is not None, len(run.story))):
+        for run in sorted(
+            others, key=lambda run: (len(run.case.planned_faults), run.case.seed is not None, len(run.story))
+        ):
             reason = self._explain(run, run.case)
             if reason and failure_key(run) not in confirmed:
                 if self._fails_with_other_schedule(run, should_stop):
@@ -87,7 +89,7 @@ class BaseRuns:
         return ""
 
     def _fails_with_other_schedule(self, run: RunSummary, should_stop: Callable[[], bool]) -> bool:
-        is_normal_run = not run.case.hits and run.case.seed is None
+        is_normal_run = not run.case.planned_faults and run.case.seed is None
         if is_normal_run and not any(base.has_failed for base in self._results.get(run.case, ())):
             return False  # A failure that needed bad luck in the base is worse if it now occurs with the usual timing.
         for seed in OTHER_SEEDS:

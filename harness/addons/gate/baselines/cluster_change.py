@@ -50,7 +50,7 @@ class ClusterChange:
             return "the base was gated with other node names"
         if self.old.copy is None or not self._runs_on_copy(case):
             return ""
-        targets = (case.wanted.node, case.wanted.spare, *(hit.node for hit in case.hits))
+        targets = (case.request.node, case.request.spare, *(fault.node for fault in case.planned_faults))
         for node in (*targets, *(node for _, node in case.spec.begin)):
             if node in case.spec.node_names() and node not in self.old.copy.node_names():
                 return f"the base's cluster has no node {node}"
@@ -86,4 +86,4 @@ class ClusterChange:
 
 def _is_program_case(case: Case) -> bool:
     """Return whether ``case`` runs a program as written. Each version of a program infers its own lab."""
-    return case.wanted.procedure == ProcedureName.SCRIPT and not case.wanted.node
+    return case.request.procedure == ProcedureName.SCRIPT and not case.request.node

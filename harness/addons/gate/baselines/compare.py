@@ -106,27 +106,27 @@ def make_baseline_runner(baseline: Subject) -> BaselineRunner:
 def _translate_cases(baseline: Subject, cases: Sequence[Case]) -> Iterator[tuple[Case, Case]]:
     """Yield (baseline's case, original case) for each of ``cases`` that the plan ``baseline`` can run."""
     for case in cases:
-        is_script = case.wanted.procedure == ProcedureName.SCRIPT
-        if is_script and case.hits:
+        is_script = case.request.procedure == ProcedureName.SCRIPT
+        if is_script and case.planned_faults:
             continue  # A script's faults are placed at its changes, which do not correspond to the steps of a plan.
         own = baseline.to_own_cluster(case)
         try:
-            with closing(open_lab(replace(own, hits=()))) as lab:
+            with closing(open_lab(replace(own, planned_faults=()))) as lab:
                 view = lab.view()
-                request = baseline.bind(view, case.wanted.node)
-                export = baseline.bind_export(view, case.wanted.node, own)
+                request = baseline.bind(view, case.request.node)
+                export = baseline.bind_export(view, case.request.node, own)
                 plan = build_plan(request, view, lab.files)
-            steps = _list_step_keys(case) if case.hits else ()
+            steps = _list_step_keys(case) if case.planned_faults else ()
         except BadInput:
             continue
         pace = READING_SECONDS if is_script and not case.pace else case.pace
-        for hits in map_faults(case.hits, steps, make_step_keys(plan), first_step=1):
-            yield replace(own, wanted=request, hits=hits, pace=pace, export=export), case
+        for planned_faults in map_faults(case.planned_faults, steps, make_step_keys(plan), first_step=1):
+            yield replace(own, request=request, planned_faults=planned_faults, pace=pace, export=export), case
 
 
 def _list_step_keys(case: Case) -> Sequence[str]:
-    with closing(open_lab(replace(case, hits=()))) as lab:
-        return make_step_keys(build_plan(case.wanted, lab.view(), lab.files))
+    with closing(open_lab(replace(case, planned_faults=()))) as lab:
+        return make_step_keys(build_plan(case.request, lab.view(), lab.files))
 
 
 def add_baseline_runs(

@@ -52,12 +52,12 @@ def _map_fault(
         candidates = [replace(fault, step=old + 1) for old in counterparts if old_start <= old < old_end]
         # It may also be new. Its place in the baseline is then a gap, which can contain a check or a wait.
         if old_start == 0:
-            candidates.append(PlannedFault(first_step, Position.BEFORE, fault.trouble, fault.node))
+            candidates.append(PlannedFault(first_step, Position.BEFORE, fault.fault_name, fault.node))
         else:
             delay = times[index] - times[start - 1] if times and fault.node else 0.0
-            candidates.append(PlannedFault(old_start, Position.AFTER, fault.trouble, fault.node, delay=delay))
+            candidates.append(PlannedFault(old_start, Position.AFTER, fault.fault_name, fault.node, delay=delay))
         if old_end < len(baseline_steps):
-            candidates.append(PlannedFault(old_end + 1, Position.BEFORE, fault.trouble, fault.node))
+            candidates.append(PlannedFault(old_end + 1, Position.BEFORE, fault.fault_name, fault.node))
         return list(dict.fromkeys(candidates))
     # A script can make more changes after a fault than in its fault-free run.
     return [replace(fault, step=fault.step - len(steps) + len(baseline_steps))]

@@ -60,7 +60,7 @@ def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
         yield f"this problem is new: {problem}"
     # A run reports equal violations only once, so count the losses too. With a fault, their number depends on whether
     # they happen to overlap the fault's own outage.
-    if not run.case.hits and _count_quorum_losses(run) > _count_quorum_losses(base):
+    if not run.case.planned_faults and _count_quorum_losses(run) > _count_quorum_losses(base):
         yield f"the number of quorum losses rose from {_count_quorum_losses(base)} to {_count_quorum_losses(run)}"
     if run.ends_without_quorum and not base.ends_without_quorum:
         yield "it ends with quorum"
@@ -71,7 +71,7 @@ def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
     for label, now, before, margin in _list_durations(run, base):
         if now > before * MAX_DURATION_FACTOR + margin:
             yield f"{label} rose from {before:.0f} s to {now:.0f} s"
-    if run.case.hits or run.switch_restarts is None or base.switch_restarts is None:
+    if run.case.planned_faults or run.switch_restarts is None or base.switch_restarts is None:
         return
     if run.switch_restarts.without_handover > base.switch_restarts.without_handover:
         yield "it has fewer ovs-ovn restarts without flow handover"
@@ -86,11 +86,11 @@ def _list_durations(run: RunSummary, base: RunSummary) -> Iterator[tuple[str, fl
     yield "the time without quorum", run.without, base.without, MAX_STALL_INCREASE
     # A long stall of sb must not hide a shorter new stall of nb.
     yield "the write stall of nb", run.stalls[0], base.stalls[0], MAX_STALL_INCREASE
-    if run.case.max_stall is None or run.case.hits:
+    if run.case.max_stall is None or run.case.planned_faults:
         yield "the write stall", run.stall_without_backoff, base.stall_without_backoff, MAX_STALL_INCREASE
     else:
         yield "the write stall", max(run.stalls), max(base.stalls), MAX_STALL_INCREASE
-    if not run.case.hits:
+    if not run.case.planned_faults:
         now, before = run.at_zero + run.without, base.at_zero + base.without
         yield "the time without fault tolerance", now, before, MAX_ZERO_TOLERANCE_INCREASE
 

@@ -44,14 +44,14 @@ class _ScriptBaseline:
     def run_cases(
         self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
     ) -> Iterator[tuple[Case, RunSummary]]:
-        fault_free = {case: self._translate(replace(case, hits=())) for case in cases}
+        fault_free = {case: self._translate(replace(case, planned_faults=())) for case in cases}
         missing = [case for case in dict.fromkeys(fault_free.values()) if case not in self.fault_free_runs]
         self.fault_free_runs.update(self._run(missing, jobs, should_stop))
         with_faults: list[tuple[Case, Case]] = []
         for case, own in fault_free.items():
             if own not in self.fault_free_runs:
                 continue
-            if case.hits:
+            if case.planned_faults:
                 with_faults += [(mapped, case) for mapped in self._add_faults(own, case)]
             else:
                 yield case, summarize_script_run(own, self.fault_free_runs[own])
@@ -72,11 +72,11 @@ class _ScriptBaseline:
         nodes = dict(zip(case.spec.node_names(), own.spec.node_names(), strict=False))
         if self._find_run is None or own.spec.members != case.spec.members:
             return []
-        faults = [replace(hit, node=nodes.get(hit.node, hit.node)) for hit in case.hits]
-        new, old = self._find_run(replace(case, hits=())), self.fault_free_runs[own]
+        faults = [replace(fault, node=nodes.get(fault.node, fault.node)) for fault in case.planned_faults]
+        new, old = self._find_run(replace(case, planned_faults=())), self.fault_free_runs[own]
         times = [change.at for change in new.changes]
         placements = map_faults(faults, _identify_changes(new), _identify_changes(old), first_step=0, times=times)
-        return [replace(own, hits=hits) for hits in placements]
+        return [replace(own, planned_faults=planned_faults) for planned_faults in placements]
 
     def _run(
         self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
@@ -99,7 +99,9 @@ class RunbookBaseline:
         self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
     ) -> Iterator[tuple[Case, RunSummary]]:
         applies_to = cache(self._applies_to)
-        return self._runs.run_cases([case for case in cases if applies_to(replace(case, hits=()))], jobs, should_stop)
+        return self._runs.run_cases(
+            [case for case in cases if applies_to(replace(case, planned_faults=()))], jobs, should_stop
+        )
 
     def compare_changes(self, cases: Sequence[Case], path: Path, should_stop: Callable[[], bool]) -> StepChanges:
         """Compare the commands of the runbook ``path`` with the baseline's, on the first of ``cases`` that both run.
@@ -120,7 +122,7 @@ class RunbookBaseline:
         """Return the reason why the baseline does not apply to the cluster of ``case``, or ""."""
         try:
             with closing(open_lab(self._baseline.to_own_cluster(case))) as lab:
-                self._baseline.bind(lab.view(), case.wanted.node)
+                self._baseline.bind(lab.view(), case.request.node)
         except BadInput as error:
             return error.seen
         return ""
@@ -130,14 +132,23 @@ class ProgramBaseline:
     """The runner for a baseline that is a program.
 
     The constructor runs the procedure's first case ``case``, and raises :class:`UnusableBaseline` if that fails to
-    test the baseline. ``way`` is the procedure's required execution method, which keeps their timing comparable.
+    test the baseline. ``execution_method`` is the method that the procedure requires, which keeps their timing
+    comparable.
     """
 
     def __init__(
-        self, baseline: Subject, case: Case, should_stop: Callable[[], bool], *, find_run: RunLookup, way: str = ""
+        self,
+        baseline: Subject,
+        case: Case,
+        should_stop: Callable[[], bool],
+        *,
+        find_run: RunLookup,
+        execution_method: str = "",
     ) -> None:
         self._baseline = baseline
-        self._script = Script(Path(baseline.file), baseline.arguments, baseline.data, way, stubs=baseline.stubs)
+        self._script = Script(
+            Path(baseline.file), baseline.arguments, baseline.data, execution_method, stubs=baseline.stubs
+        )
         try:
             with use_stubs(baseline.stubs):
                 self._spec = infer_program_lab(baseline)
@@ -173,11 +184,11 @@ class ProgramBaseline:
 
 
 def _to_script_case(case: Case) -> Case:
-    if case.wanted.procedure == ProcedureName.SCRIPT:
+    if case.request.procedure == ProcedureName.SCRIPT:
         return case
     # For a script, a pace of 0 would select the default pause.
-    request = replace(SCRIPT_REQUEST, node=case.wanted.node)
-    return replace(case, wanted=request, pace=max(case.pace, KUBECTL_SECONDS))
+    request = replace(SCRIPT_REQUEST, node=case.request.node)
+    return replace(case, request=request, pace=max(case.pace, KUBECTL_SECONDS))
 
 
 def _identify_changes(run: ScriptRun) -> list[str]:

@@ -76,12 +76,12 @@ def compare_steps(candidate: Subject, baseline: Subject, variant: ClusterVariant
     reference: tuple[Step, ...] = ()
     with closing(open_lab(case)) as lab:
         if baseline.is_plan:
-            baseline_plan = build_plan(baseline.bind(view, case.wanted.node), view, lab.files)
+            baseline_plan = build_plan(baseline.bind(view, case.request.node), view, lab.files)
             baseline_runbook = plan_to_runbook(baseline_plan, view, baseline.label)
         else:
-            baseline_runbook = baseline.read(view, case.wanted.node)
+            baseline_runbook = baseline.read(view, case.request.node)
         if candidate.verb in MEMBERSHIP_VERBS:
-            reference = build_reference_plan(case.wanted, view, lab.files).steps
+            reference = build_reference_plan(case.request, view, lab.files).steps
     return _compare_runbooks(LintContext(runbook, view), baseline_runbook, reference)
 
 

@@ -59,21 +59,21 @@ def order_faults(
     faults = sorted(sites, key=rank_in_step)
     effective = [fault for fault in faults if sites[fault].is_effective]
     at_changes = (fault for fault in faults if fault.step in changed_steps)
-    interruptions = (fault for fault in faults if fault.trouble == INTERRUPTION)
+    interruptions = (fault for fault in faults if fault.fault_name == INTERRUPTION)
     before_stops = (fault for fault in effective if sites[fault].stop and _get_order(fault) is GateOrder.BEFORE_STOP)
-    lasting = (fault for fault in effective if fault.trouble == "node-loss" or _is_slow_from_start(fault))
+    lasting = (fault for fault in effective if fault.fault_name == "node-loss" or _is_slow_from_start(fault))
     groups = {
-        Priority.CHANGED_STEP: _alternate_types(_keep_first(at_changes, lambda fault: (fault.step, fault.trouble))),
+        Priority.CHANGED_STEP: _alternate_types(_keep_first(at_changes, lambda fault: (fault.step, fault.fault_name))),
         Priority.INTERRUPTION: _alternate_types(
             [
                 *_put_new_first(_keep_first(interruptions, lambda fault: fault.step), lambda fault: sites[fault].state),
-                *(fault for fault in faults if fault.trouble in _COMMAND_FAULTS),
+                *(fault for fault in faults if fault.fault_name in _COMMAND_FAULTS),
             ]
         ),
         Priority.BEFORE_STOP: _alternate_types(
             [
-                *_keep_first(before_stops, lambda fault: (sites[fault].stop, fault.trouble)),
-                *_keep_first(lasting, lambda fault: (sites[fault].state, fault.trouble, fault.node)),
+                *_keep_first(before_stops, lambda fault: (sites[fault].stop, fault.fault_name)),
+                *_keep_first(lasting, lambda fault: (sites[fault].state, fault.fault_name, fault.node)),
             ]
         ),
         Priority.OTHER: _order_by_novelty(faults, sites),
@@ -86,12 +86,12 @@ def order_faults(
 
 
 def _get_order(fault: PlannedFault) -> GateOrder:
-    return get_fault(fault.trouble).gate_order
+    return get_fault(fault.fault_name).gate_order
 
 
 def _is_slow_from_start(fault: PlannedFault) -> bool:
     """Return whether ``fault`` delays every pod start on its node. It has no effect unless it precedes the restart."""
-    return fault.trouble == "slow-start" and fault.step <= 1 and fault.position is Position.BEFORE
+    return fault.fault_name == "slow-start" and fault.step <= 1 and fault.position is Position.BEFORE
 
 
 def _keep_first(faults: Iterable[PlannedFault], key: Callable[[PlannedFault], Hashable]) -> list[PlannedFault]:
@@ -117,16 +117,19 @@ def _put_new_first(faults: Sequence[PlannedFault], key: Callable[[PlannedFault],
 def _alternate_types(faults: Sequence[PlannedFault]) -> list[PlannedFault]:
     """Spread the faults of each type evenly over the list, so that a short prefix already has every type."""
     unique = list(dict.fromkeys(faults))
-    totals, earlier = Counter(fault.trouble for fault in unique), _count_earlier(unique, lambda fault: fault.trouble)
-    return sorted(unique, key=lambda fault: earlier[fault] / totals[fault.trouble])
+    totals, earlier = (
+        Counter(fault.fault_name for fault in unique),
+        _count_earlier(unique, lambda fault: fault.fault_name),
+    )
+    return sorted(unique, key=lambda fault: earlier[fault] / totals[fault.fault_name])
 
 
 def _order_by_novelty(faults: Sequence[PlannedFault], sites: Mapping[PlannedFault, FaultSite]) -> list[PlannedFault]:
     """Return one case for each fault type and step first, and among those, the ones with a new cluster state."""
-    in_step = _count_earlier(faults, lambda fault: (fault.step, fault.trouble))
-    in_state = _count_earlier(faults, lambda fault: (in_step[fault], sites[fault].state, fault.trouble))
+    in_step = _count_earlier(faults, lambda fault: (fault.step, fault.fault_name))
+    in_state = _count_earlier(faults, lambda fault: (in_step[fault], sites[fault].state, fault.fault_name))
     by_novelty = sorted(faults, key=in_state.__getitem__)
-    in_type = _count_earlier(by_novelty, lambda fault: (in_step[fault], fault.trouble))
+    in_type = _count_earlier(by_novelty, lambda fault: (in_step[fault], fault.fault_name))
     return sorted(by_novelty, key=lambda fault: (in_step[fault], in_type[fault] * _INTERVALS[_get_order(fault)]))
 
 

@@ -33,5 +33,5 @@ def split_first_round(cases: Iterable[StageCase]) -> tuple[list[StageCase], list
 
 
 def _rank_case(stage_case: StageCase) -> tuple[bool, bool]:
-    (hit,) = stage_case.case.hits
-    return stage_case.is_at_changed_step, hit.position is Position.TOLERANCE and bool(hit.node)
+    (fault,) = stage_case.case.planned_faults
+    return stage_case.is_at_changed_step, fault.position is Position.TOLERANCE and bool(fault.node)

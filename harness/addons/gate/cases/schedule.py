@@ -206,7 +206,7 @@ def _subtract(cases: Iterable[StageCase], removed: Iterable[StageCase]) -> list[
 
 def _select(stage: GateStage, selection: CaseSelection) -> Iterator[StageCase]:
     """Yield the selected cases of ``stage``. Every shard starts with a fault-free case of each release and hazard."""
-    cases: Iterator[StageCase] = (case for case in stage.cases() if selection.has_fault_types(case.case.hits))
+    cases: Iterator[StageCase] = (case for case in stage.cases() if selection.has_fault_types(case.case.planned_faults))
     if stage.name == "calm":
         fault_free = list(cases)
         first_cases: dict[str, StageCase] = {}

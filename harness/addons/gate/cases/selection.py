@@ -45,7 +45,7 @@ class Shard:
 
         One shard has all cases of a fault type at a step, so that it can tell by itself whether that is covered.
         """
-        return (fault.step + _FAULT_NUMBERS[fault.trouble]) % self.count == self.number - 1
+        return (fault.step + _FAULT_NUMBERS[fault.fault_name]) % self.count == self.number - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class CaseSelection:
 
     def has_fault_types(self, faults: Iterable[PlannedFault]) -> bool:
         """Return whether the types of all ``faults`` are selected."""
-        return not self.faults or all(fault.trouble in self.faults for fault in faults)
+        return not self.faults or all(fault.fault_name in self.faults for fault in faults)
 
     def includes(self, fault: PlannedFault) -> bool:
         """Return whether a run with the single fault ``fault`` is selected."""

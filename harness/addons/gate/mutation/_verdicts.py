@@ -41,7 +41,7 @@ class GateVerdict:
         if result.verdict != FAILED:
             return cls(Counter(), runs)
         reasons = Counter((LINT, finding.rule) for finding in result.errors)
-        reasons.update({(RUN, f"{failure.verdict.value}: {failure.words}"): 1 for failure in result.failures})
+        reasons.update({(RUN, f"{failure.verdict.value}: {failure.description}"): 1 for failure in result.failures})
         reasons.update((RUN, f"regression: {regression}") for regression in result.regressions)
         return cls(reasons, runs)
 

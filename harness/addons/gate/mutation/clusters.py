@@ -96,7 +96,7 @@ def mutant_clusters(subject: Subject) -> tuple[MutantCluster, ...]:
     dead = subject.case(
         ClusterVariant(default.case.spec.members + 1, FOLLOWER, False, VERSION_PROFILES[0]), SEED, READING_SECONDS
     )
-    spec = replace(dead.spec, down=(dead.wanted.node,))
+    spec = replace(dead.spec, down=(dead.request.node,))
     return (
         default,
         _build_cluster(FIRST_LISTED_CLUSTER, first),
@@ -108,7 +108,7 @@ def mutant_clusters(subject: Subject) -> tuple[MutantCluster, ...]:
 def _build_cluster(name: str, case: Case) -> MutantCluster:
     with closing(open_lab(case)) as lab:
         view = lab.view()
-        return MutantCluster(name, case, build_plan(case.wanted, view, lab.files), view)
+        return MutantCluster(name, case, build_plan(case.request, view, lab.files), view)
 
 
 def translate_mutation(mutation: str, default_plan: Plan, plan: Plan) -> str:
@@ -135,18 +135,23 @@ def apply_mutation(cluster: MutantCluster, case: Case, mutation: str) -> Case:
 
     A fault at a dropped step is injected before the next step.
     """
-    new_positions, hits = mutations.map_step_positions(cluster.plan, mutation, cluster.view), list[PlannedFault]()
+    new_positions, planned_faults = (
+        mutations.map_step_positions(cluster.plan, mutation, cluster.view),
+        list[PlannedFault](),
+    )
     last = max(span[-1] for span in new_positions if span)
-    for hit in case.hits:
-        if not 0 < hit.step <= len(new_positions):
-            hits.append(hit)
-        elif current := new_positions[hit.step - 1]:
-            hits.append(replace(hit, step=(current[-1] if hit.position is Position.AFTER else current[0]) + 1))
+    for fault in case.planned_faults:
+        if not 0 < fault.step <= len(new_positions):
+            planned_faults.append(fault)
+        elif current := new_positions[fault.step - 1]:
+            planned_faults.append(
+                replace(fault, step=(current[-1] if fault.position is Position.AFTER else current[0]) + 1)
+            )
         elif current.start > last:  # The dropped step was the last one.
-            hits.append(replace(hit, step=last + 1, position=Position.AFTER))
+            planned_faults.append(replace(fault, step=last + 1, position=Position.AFTER))
         else:
-            hits.append(replace(hit, step=current.start + 1, position=Position.BEFORE))
-    return replace(case, mutation=mutation, hits=tuple(hits))
+            planned_faults.append(replace(fault, step=current.start + 1, position=Position.BEFORE))
+    return replace(case, mutation=mutation, planned_faults=tuple(planned_faults))
 
 
 def mutated_step_number(plan: Plan, mutation: str) -> int:
@@ -177,7 +182,7 @@ def generate_mutant_cases(cluster: MutantCluster, mutation: str) -> Iterator[Cas
     if kind == "unchecked" and isinstance(mutated, Remove):
         # The kick from the second database ignores unresponsive members unless quorum is at risk. That can take two of
         # them, so pause two of the remaining nodes.
-        staying = [node for node in _running_nodes(cluster) if node != cluster.case.wanted.node]
+        staying = [node for node in _running_nodes(cluster) if node != cluster.case.request.node]
         yield _with_faults(cluster, *(PlannedFault(step, Position.BEFORE, "pause", node) for node in staying[:2]))
     if isinstance(mutated, AwaitClients) or (isinstance(mutated, SetEnv) and mutated.variable == "OVN_DB_IPS"):
         yield _with_faults(cluster, PlannedFault(step, Position.BEFORE, "helm"))
@@ -209,12 +214,12 @@ def _targeted_cases(cluster: MutantCluster, step: int, mutation: str) -> Iterato
             )
 
 
-def _with_faults(cluster: MutantCluster, *hits: PlannedFault) -> Case:
-    return replace(cluster.case, hits=hits)
+def _with_faults(cluster: MutantCluster, *planned_faults: PlannedFault) -> Case:
+    return replace(cluster.case, planned_faults=planned_faults)
 
 
 def _running_nodes(cluster: MutantCluster) -> list[str]:
     """Return the running nodes that take part in the procedure, with new nodes first."""
-    spec, verb = cluster.case.spec, cluster.case.wanted.verb
+    spec, verb = cluster.case.spec, cluster.case.request.verb
     names = spec.node_names()[: spec.members if verb == PlanVerb.REMOVE else None]
     return [name for name in reversed(names) if name not in spec.down]

@@ -194,7 +194,7 @@ def evaluate_mutant_run(summary: RunSummary, base: Case) -> tuple[str, str]:
     The run is compared with the original procedure's run of the test case ``base``. A problem that occurs in both runs
     does not count.
     """
-    if base.hits and not (summary.has_failed or summary.broken or summary.lowest < 0):
+    if base.planned_faults and not (summary.has_failed or summary.broken or summary.lowest < 0):
         # The mutant passed, so there is no need to run the original procedure for comparison.
         return "", ""
     baseline = _run_baseline(base)
@@ -209,14 +209,14 @@ def describe_regression(run: RunSummary, base: RunSummary) -> str:
     """Return the reason why ``run`` is worse than the unmutated run ``base``, or "" if it is not."""
     if run.has_failed and not base.has_failed:
         return f"{run.verdict.value}: {run.reasons[0]}"
-    if not run.case.hits and run.verdict is not Verdict.DONE and base.verdict is Verdict.DONE:
+    if not run.case.planned_faults and run.verdict is not Verdict.DONE and base.verdict is Verdict.DONE:
         return f"{run.verdict.value}: {run.reasons[0] if run.reasons else 'no reason given'}"
     if run.lowest < min(base.lowest, 0):
         return f"P2: the cluster is {count_noun(-run.lowest, 'server')} short of quorum"
-    if run.lowest < base.lowest and not run.case.hits:
+    if run.lowest < base.lowest and not run.case.planned_faults:
         return f"P1: fault tolerance drops to {run.lowest}, compared with {base.lowest} without the mutation"
     stall, usual = run.stall_without_backoff, base.stall_without_backoff
-    if not run.case.hits and stall > usual + MAX_STALL_GROWTH:
+    if not run.case.planned_faults and stall > usual + MAX_STALL_GROWTH:
         return f"L2: writes stop for {stall:.0f} s, compared with {usual:.0f} s without the mutation"
     return ""
 

@@ -72,7 +72,9 @@ def _format_cause(result: GateResult) -> Iterator[str]:
 
 def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
     run = failure.shortest_run
-    faults = [f"{hit.trouble} on {hit.node}" if hit.node else hit.trouble for hit in run.case.hits]
+    faults = [
+        f"{fault.fault_name} on {fault.node}" if fault.node else fault.fault_name for fault in run.case.planned_faults
+    ]
     fix = run.explanation.fix if run.explanation is not None else ""
     yield _format_item("Line", locate_failure(result, failure))
     yield _format_item("Problem", describe_problem(result, failure))
@@ -80,10 +82,10 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
     if (
         result.subject.file
         and not result.subject.is_cluster_specific
-        and run.case.wanted.node
+        and run.case.request.node
         and not failure.lab_nodes
     ):
-        yield _format_item("Target", f"{run.case.wanted.node}; the gate substitutes the lab's nodes for the file's")
+        yield _format_item("Target", f"{run.case.request.node}; the gate substitutes the lab's nodes for the file's")
     if failure.base_difference:
         yield _format_item("Why it is not inherited", failure.base_difference)
     yield _format_item("Fix", fix or _UNKNOWN_FIX)

@@ -51,7 +51,9 @@ def _build_suite(result: GateResult) -> ElementTree.Element:
         text = "\n\n".join(_failure_text(result, failure) for failure in failures)
         message = f"{stage.failed_runs} of {count_noun(stage.total_runs - stage.exempt_runs, 'run')} failed"
         cases.append(
-            _build_case(result, f"{stage.name}: {stage.words}", message if failures else "", text, stage.cpu_seconds)
+            _build_case(
+                result, f"{stage.name}: {stage.description}", message if failures else "", text, stage.cpu_seconds
+            )
         )
         if not stage.total_runs:
             ElementTree.SubElement(cases[-1], "skipped", message="this stage had no runs")

@@ -118,7 +118,7 @@ def _stages_table(results: Sequence[GateResult], first: int) -> Table:
                 failed_rows.add(len(rows))
             is_complete = "yes" if stage.is_complete else "no"
             counts = map(str, _count_runs([stage]))
-            rows.append((result.subject.label, f"{stage.name}: {stage.words}", *counts, is_complete))
+            rows.append((result.subject.label, f"{stage.name}: {stage.description}", *counts, is_complete))
         if result.stages:
             rows.append((result.subject.label, "total", *map(str, _count_runs(result.stages)), ""))
     heads = ("subject", "stage", "runs", *_OUTCOMES, "complete")

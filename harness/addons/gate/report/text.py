@@ -249,8 +249,8 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         yield from format_approval(result)
     if result.not_run_reason:
         yield format_not_run(result)
-    if result.way:
-        yield f"method: {clean(format_execution_method(result.way))}"
+    if result.execution_method:
+        yield f"method: {clean(format_execution_method(result.execution_method))}"
     if result.bash_check is not None:
         yield f"bash: {describe_bash_check(result.bash_check)}"
     if not result.stages:
@@ -262,7 +262,7 @@ def _format_subject(result: GateResult) -> Iterator[str]:
     yield f"tested: {tested}{stop_reason}"
     if result.verdict == PASSED:
         yield f"releases: {describe_tested_releases(result.tested_releases)}"
-    is_plan = result.subject.runs_export or not result.way
+    is_plan = result.subject.runs_export or not result.execution_method
     yield f"plan: {result.digest}" if is_plan else "the file was run without conversion to a plan"
     yield from (
         f"skipped {shape.description}: {clean(reason)}"
@@ -275,7 +275,7 @@ def _format_subject(result: GateResult) -> Iterator[str]:
         void = f", {stage.ineffective_runs} in which the fault had no effect" if stage.ineffective_runs else ""
         exempt = f", {stage.exempt_runs} exempt" if stage.exempt_runs else ""
         runs = count_noun(stage.total_runs, "run")
-        yield f"{stage.name}: {runs} {stage.words}{more}: {stage.failed_runs} failed{exempt}{void}"
+        yield f"{stage.name}: {runs} {stage.description}{more}: {stage.failed_runs} failed{exempt}{void}"
     yield from format_other_releases(result)
     yield from format_exemptions(result)
 
@@ -334,7 +334,7 @@ def _list_approvable(result: GateResult) -> Iterator[str]:
     """Yield one line for each problem that the offered digest accepts. The list is never shortened."""
     for failure in result.failures:
         problem = format_violation(_describe_with_script_error(failure))
-        faults = ", ".join(hit.trouble for hit in failure.shortest_run.case.hits)
+        faults = ", ".join(fault.fault_name for fault in failure.shortest_run.case.planned_faults)
         facts = [count_noun(failure.count, "run"), f"such as with {faults}" if faults else "even without a fault"]
         if round(failure.max_seconds_without_quorum):
             facts.append(f"up to {failure.max_seconds_without_quorum:.0f} s without quorum")
@@ -375,7 +375,7 @@ def format_exemptions(result: GateResult) -> Iterator[str]:
         quorum = " and without quorum" if failure.shortest_run.ends_without_quorum else ""
         yield (
             f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}{quorum}: "
-            f"{clean(failure.words)} ({clean(failure.exemption_reason)})"
+            f"{clean(failure.description)} ({clean(failure.exemption_reason)})"
         )
         if failure in result.unresumable_failures:
             yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
@@ -397,7 +397,7 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
     if failure.base_difference:
         yield f"  not inherited: {clean(failure.base_difference)}"
     if details:
-        example, node = result.subject.example_cluster, failure.shortest_run.case.wanted.node
+        example, node = result.subject.example_cluster, failure.shortest_run.case.request.node
         other = example.node if example is not None and example.has_named_target and example.node != node else ""
         substitution = other and f", with {node} instead of {other}"
         yield f"  shortest failing run, on {failure.variant.description}{substitution}:"
@@ -566,11 +566,11 @@ def format_replay_command(result: GateResult, case: Case) -> str:
 def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
     tested = result.subject
     is_script, verb, node = (
-        case.wanted.procedure == ProcedureName.SCRIPT,
+        case.request.procedure == ProcedureName.SCRIPT,
         tested.verb if tested.shares_file else "",
-        case.wanted.node,
+        case.request.node,
     )
-    if not is_script and case.export is None and (not tested.file or case.wanted.given is None):
+    if not is_script and case.export is None and (not tested.file or case.request.given is None):
         return ReplayArguments(subject(case))
     uses_own_cluster = bool(case.spec.nodes) or (False if node else None)
     return ReplayArguments(
@@ -613,7 +613,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         "verb": result.subject.verb,
         "planDigest": result.digest,
         "verdict": result.verdict,
-        "way": result.way or None,
+        "way": result.execution_method or None,
         "bashCheck": serialize_bash_check(result.bash_check),
         "stubs": [stub.as_dict() for stub in result.subject.stubs],
         "notRun": result.not_run_reason or None,
@@ -714,7 +714,7 @@ def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
 def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
     return {
         "verdict": failure.verdict.value,
-        "what": failure.words,
+        "what": failure.description,
         "count": failure.count,
         "stages": list(failure.stages),
         "shapes": failure.variant_count,

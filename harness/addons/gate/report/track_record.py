@@ -40,7 +40,7 @@ def page(entries: Sequence[CorpusEntry]) -> str:
         for attempt in (attempt for replay in entry.replays for attempt in replay.procedure_replays):
             if attempt.procedure == ProcedureName.GUARDED and FAILING_OUTCOMES & set(attempt.expected_outcomes):
                 not_survived.append(
-                    f"- {entry.title} ({', '.join(map(str, attempt.case.hits))}: "
+                    f"- {entry.title} ({', '.join(map(str, attempt.case.planned_faults))}: "
                     f"{' or '.join(attempt.expected_outcomes)})."
                 )
     on_servers = sum("ovsdb" in entry.backends() for entry in replayable)

@@ -405,7 +405,7 @@ class RequestHandlers:
         self, request_target: RequestTarget, item: Object, old: Object | None, options: ResponseOptions, **flags: bool
     ) -> Object:
         """Validate, default and admit an object, and return the result. Raise :class:`Refusal` if it is rejected."""
-        handlers = {"Warn": options.warnings.append, "Ignore": lambda _said: None, "Strict": None}
+        handlers = {"Warn": options.warnings.append, "Ignore": lambda _message: None, "Strict": None}
         unknown, version = (
             handlers[options.query.get("fieldValidation") or "Warn"],
             self._objects.find_crd_version(request_target.resource),

@@ -127,8 +127,8 @@ async def _run_ip_command(address: str, call: ProgramCall) -> int:
     match operands:
         case ["a" | "addr" | "address", "show"]:
             is_selected = True
-        case ["a" | "addr" | "address", "show", "to", wanted] if "/" not in wanted:
-            is_selected = wanted == address
+        case ["a" | "addr" | "address", "show", "to", requested_address] if "/" not in requested_address:
+            is_selected = requested_address == address
         case _:
             raise decline("ip", call, "ip addr show [to ADDRESS]")
     if is_selected:

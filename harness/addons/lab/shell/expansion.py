@@ -90,10 +90,10 @@ def glob_to_regex(text: str, *, stars: bool = True) -> str:
 
 
 class WordExpander:
-    """A word expander. ``said`` runs the commands of a ``$(...)`` and returns their output."""
+    """A word expander. ``substitute`` runs the commands of a ``$(...)`` and returns their output."""
 
-    def __init__(self, shell: Scope, said: Callable[[Node], Awaitable[str]]) -> None:
-        self._shell, self._substitute = shell, said
+    def __init__(self, shell: Scope, substitute: Callable[[Node], Awaitable[str]]) -> None:
+        self._shell, self._substitute = shell, substitute
 
     async def expand_fields(self, nodes: Iterable[Node]) -> list[str]:
         result = list[str]()

@@ -241,16 +241,16 @@ async def _read(call: ProgramCall, arguments: _Arguments) -> int:
         entries = _unpack(call, _decompress(content, arguments))
     except (tarfile.TarError, OSError, EOFError, ValueError, lzma.LZMAError, zlib.error):
         return call.fail("This does not look like a tar archive", _FATAL_EXIT_CODE)
-    code, wanted = 0, [operand.name.rstrip("/") for operand in arguments.operands]
+    code, requested_names = 0, [operand.name.rstrip("/") for operand in arguments.operands]
     for entry, data in entries:
-        is_wanted = not wanted or any(_is_below(entry.name, name) for name in wanted)
-        if not is_wanted or _is_excluded(entry.name, arguments.excluded):
+        is_requested = not requested_names or any(_is_below(entry.name, name) for name in requested_names)
+        if not is_requested or _is_excluded(entry.name, arguments.excluded):
             continue
         if "list" in options:
             call.write_lines([_describe_entry(entry) if "verbose" in options else _format_name(entry)])
         else:
             code = _extract(call, arguments, entry, data) or code
-    for name in wanted:
+    for name in requested_names:
         if not any(_is_below(entry.name, name) for entry, _ in entries):
             code = call.fail(f"{name}: Not found in archive", _FATAL_EXIT_CODE)
     return code

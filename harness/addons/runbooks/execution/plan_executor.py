@@ -67,6 +67,6 @@ def resume_stopped_change(changes: ChangeLog, observer: Observer) -> None:
     if changes.stopped_request is None or not health.all_problems(changes.cluster.view()):
         return
     executor = PlanExecutor(ChangeLog(changes.cluster, changes.clock), observer)  # These are not the script's changes.
-    request = replace(changes.stopped_request, is_resumed=True, mend=True)
+    request = replace(changes.stopped_request, is_resumed=True, reconcile=True)
     with suppress(OvnswapError, Over):  # The check of the final state reports the problems that remain.
         Runner(executor, build_plan(request, executor.view(), executor.files)).run()

@@ -159,7 +159,7 @@ class ScriptRun:
     last_call: RecordedRequest | None = None
     made: tuple[tuple[int, Step], ...] = ()
     """The steps derived from the script's changes, as (change number, step) pairs. Empty if a fault was injected."""
-    way: str = INTERPRETED
+    execution_method: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
     container_actions: tuple[CheckerAction, ...] = ()
     """Actions that containers took on their own, such as a leader checker deleting a database."""
@@ -335,7 +335,9 @@ class ScriptRun:
         change_times = {describe_change(change): change.at for change in reversed(self.changes)}
         events = [Event(at, text) for text, at in change_times.items()]
         events += [action.event for action in self.container_actions]
-        events += [Event(mark.at, mark.words) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT]
+        events += [
+            Event(mark.at, mark.description) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT
+        ]
         for database, margins in self.judged.recording.margins.items():
             for before, margin in pairwise(margins):
                 lost = margin.tolerated_failures in NO_QUORUM_MARGINS
@@ -481,7 +483,7 @@ def run_script(
     moved: bool = False,
     data: bytes = b"",
     last: int = 0,
-    way: str = "",
+    execution_method: str = "",
     node: str = "",
     pace: float = READING_SECONDS,
     inconsistent: str = "",
@@ -500,20 +502,22 @@ def run_script(
         data: The content to run instead of the whole file, such as one procedure of a runbook.
         last: The number of the change after which to terminate the script, or 0. If it is set, the time limit is
             :data:`SHORT_RUN_SECONDS`.
-        way: The required execution method, or "" to allow both.
+        execution_method: The required execution method, or "" to allow both.
         node: The node that placeholders refer to. If it is set, the interpreter also skips unsupported commands that do
             not affect the cluster.
         pace: The time that a runbook's operator takes to read each output, in simulated seconds.
         inconsistent: A node whose servers report inconsistent data in their storage status.
         max_stall: The longest write stall that the user accepts, in seconds, or None for the default limit.
     """
-    for hit in planned_faults:
-        if get_fault(hit.trouble).hands not in (None, OperatorFault.FAILED_CALL):
-            raise BadInput(f"{hit.trouble} cannot be injected into a script", todo="choose a node fault or failed-call")
+    for fault in planned_faults:
+        if get_fault(fault.fault_name).operator_fault not in (None, OperatorFault.FAILED_CALL):
+            raise BadInput(
+                f"{fault.fault_name} cannot be injected into a script", todo="choose a node fault or failed-call"
+            )
     program, why = PreparedProgram.from_file(path, spec, arguments, data, node), "it is not a shell script"
     advice = ""
-    if way == SANDBOX or "\r" in program.file_contents[""]:
-        why = "the sandbox was requested" if way == SANDBOX else "it has Windows line endings"
+    if execution_method == SANDBOX or "\r" in program.file_contents[""]:
+        why = "the sandbox was requested" if execution_method == SANDBOX else "it has Windows line endings"
     elif oversized := [
         name for name, source in program.visible_paths.items() if name not in program.file_contents and source.is_file()
     ]:
@@ -561,7 +565,9 @@ def run_script(
                 why = f"line {player.line}: {_format_command(str(unknown))}"
                 player.containers.record_unsupported(str(unknown), player.line)
                 advice = suggest_stubs(changes.missing_programs)
-            if not why or ((planned_faults or seed or node) and (way == INTERPRETED or sandbox_unavailable_reason())):
+            if not why or (
+                (planned_faults or seed or node) and (execution_method == INTERPRETED or sandbox_unavailable_reason())
+            ):
                 output = player.printed.decode(errors="replace")
                 result = supervisor.result(
                     interpreted,
@@ -576,13 +582,13 @@ def run_script(
                 return (
                     replace(
                         result,
-                        way=f"{INTERPRETED}, continuing past line {player.ignored_exit_line}, "
+                        execution_method=f"{INTERPRETED}, continuing past line {player.ignored_exit_line}, "
                         "where the script would exit in the lab",
                     )
                     if player.ignored_exit_line
                     else result
                 )
-    _require_sandbox(program, way, why, advice)
+    _require_sandbox(program, execution_method, why, advice)
     with open_sandbox_lab(spec, seed, move_leader=moved) as lab:
         lab.server.call_between_requests(partial(watch_image_changes, lab.cluster.kube, lab.server.record_unsupported))
         lab.server.call_between_requests(partial(lab.server.install_stubs, get_stubs()))
@@ -615,7 +621,7 @@ def run_script(
                 max_stall=max_stall,
             )
         )
-        return replace(result, way="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
+        return replace(result, execution_method="; ".join([f"{SANDBOX} ({why})", *lab.server.notes]))
 
 
 def _add_failed_command(result: ScriptRun, player: RunbookInterpreter, program: PreparedProgram) -> ScriptRun:
@@ -624,10 +630,10 @@ def _add_failed_command(result: ScriptRun, player: RunbookInterpreter, program: 
     return replace(result, failed_command=program.quote_source(player.exit_site) if player.exit_site else None)
 
 
-def _require_sandbox(program: PreparedProgram, way: str, why: str, advice: str) -> None:
+def _require_sandbox(program: PreparedProgram, execution_method: str, why: str, advice: str) -> None:
     """Raise :class:`BadInput` if the sandbox cannot run a program that the interpreter rejected because of ``why``."""
     path, alternative = program.path, f"; or, {advice}" if advice else ""
-    if way == INTERPRETED:
+    if execution_method == INTERPRETED:
         raise BadInput(
             f"cannot interpret {path}", why=why, todo=f"run it in a sandbox: ovnswap gate {path}{alternative}"
         )
@@ -668,7 +674,7 @@ class _RunSupervisor:
         self,
         changes: ChangeLog,
         practice: PracticeSession,
-        hits: Sequence[PlannedFault],
+        planned_faults: Sequence[PlannedFault],
         last: int,
         stopped: Callable[[], bool],
         lab: SandboxLab | None = None,
@@ -676,22 +682,27 @@ class _RunSupervisor:
         operator_pause: float,
     ) -> None:
         assert isinstance(changes.cluster, SimulatedExecutor), "scripts run only on the sim backend"
-        self._cluster, self._changes, self._hits, self._stopped = changes.cluster, changes, hits, stopped
+        self._cluster, self._changes, self._planned_faults, self._stopped = (
+            changes.cluster,
+            changes,
+            planned_faults,
+            stopped,
+        )
         self._practice, self._last, self._lab = practice, last, lab
         spec = self._cluster.spec
         self._context = practice.observer.monitor.context
         self._context.excused_until = -1.0  # In a practice session, quorum loss is not a violation.
         self._context.forgiven = frozenset(map(spec.address, (*spec.down, *faulty_nodes(spec))))
-        self._context.reaction_seconds = REACTION_SECONDS if hits else 0.0
+        self._context.reaction_seconds = REACTION_SECONDS if planned_faults else 0.0
         # No runbook can check the members during the pause before a command. Its first check can see an earlier fault.
-        if any(hit.step for hit in hits):
+        if any(fault.step for fault in planned_faults):
             self._context.reaction_seconds += operator_pause
         self.read_output: Callable[[], str] = str if lab is None else lab.read_output
         self._output_before_damage = ""
         self._faults: list[Fault] = []
-        early = [hit for hit in hits if not hit.step]
-        for hit in early:
-            self._inject(hit)
+        early = [fault for fault in planned_faults if not fault.step]
+        for fault in early:
+            self._inject(fault)
         changes.clock.skip(max(map(_lead_time, early), default=0.0))
         self._observer = StepObserver(self._cluster)
         self.deadline = SHORT_RUN_SECONDS + self._cluster.now() if last else MAX_SCRIPT_SECONDS
@@ -700,7 +711,7 @@ class _RunSupervisor:
         self._actions = ActionReporter(self._cluster, practice.observer, changes.power)
         changes.power.watch_shutdown = self._actions.watch_shutdown
         changes.clock.query_callbacks.append(self._actions.poll)
-        changes.history = None if hits else []
+        changes.history = None if planned_faults else []
         changes.plan_executor = PlanExecutor(changes, practice.observer)
         changes.before_change, changes.after_change = self._before_change, self._after_change
 
@@ -708,15 +719,15 @@ class _RunSupervisor:
         self._tolerance.start_change(request.number)
         # Show the properties the state that the program's own checks saw, before a fault changes it.
         self._practice.observer.look(self._cluster.view())
-        for hit in self._hits:
-            if (hit.step, hit.position) == (request.number, Position.BEFORE):
-                self._inject(hit)
-            elif (hit.step, hit.position) == (request.number, Position.TOLERANCE):
-                self._tolerance.inject_at(hit.tolerance, partial(self._inject, hit))
+        for fault in self._planned_faults:
+            if (fault.step, fault.position) == (request.number, Position.BEFORE):
+                self._inject(fault)
+            elif (fault.step, fault.position) == (request.number, Position.TOLERANCE):
+                self._tolerance.inject_at(fault.tolerance, partial(self._inject, fault))
         self._practice.observer.catch_up()
         if not self._changes.fails_next_call and request.client_name != PLAN_CLIENT:  # A plan reports its own actions.
             self._actions.start(request)
-        if not self._hits:
+        if not self._planned_faults:
             self._observer.before(request)
             if not self._has_safety_violation():
                 self._output_before_damage = self.read_output()
@@ -727,29 +738,29 @@ class _RunSupervisor:
     def _after_change(self, request: RecordedRequest) -> None:
         self._recovery.after(request)
         self._actions.finish(request)
-        for hit in self._hits:
-            if hit.step == request.number and hit.position in (Position.DURING, Position.AFTER):
-                self._inject(hit, DURING_DELAY_SECONDS if hit.position is Position.DURING else hit.delay)
-        if not self._hits:
+        for fault in self._planned_faults:
+            if fault.step == request.number and fault.position in (Position.DURING, Position.AFTER):
+                self._inject(fault, DURING_DELAY_SECONDS if fault.position is Position.DURING else fault.delay)
+        if not self._planned_faults:
             self._observer.after(request)
         if request.number == self._last:
             self.deadline = -math.inf
             for box in self._lab.sandboxes if self._lab else ():
                 box.kill()
 
-    def _inject(self, hit: PlannedFault, wait: float = 0.0) -> None:
+    def _inject(self, planned_fault: PlannedFault, wait: float = 0.0) -> None:
         if self._lab is not None:
             # Signal the fault to inside/person.sh, which simulates the operator in the sandbox.
             (self._lab.folder / "hurt").write_bytes(b"!")
-        fault = get_fault(hit.trouble)
-        if fault.hands is OperatorFault.FAILED_CALL:
+        fault = get_fault(planned_fault.fault_name)
+        if fault.operator_fault is OperatorFault.FAILED_CALL:
             self._changes.fails_next_call = True
             return
-        faults = [_build_fault(self._cluster, hit, kind) for kind in fault.kinds]
+        faults = [_build_fault(self._cluster, planned_fault, kind) for kind in fault.kinds]
         self._faults += faults
         targets = {name for injected in faults for name in injected.nodes}
         self._context.forgiven |= {machine.address for machine in self._cluster.machines if machine.name in targets}
-        schedule_fault(self._cluster, hit, wait)
+        schedule_fault(self._cluster, planned_fault, wait)
 
     def is_over(self) -> bool:
         return self._stopped() or self._cluster.now() > self.deadline
@@ -769,15 +780,17 @@ class _RunSupervisor:
 
         ``noted`` maps each unsupported command that the lab refused to its call sites, each with the time of the call.
         """
-        change_log, hits, first = self._changes, self._hits, self._observer.initial_view
+        change_log, planned_faults, first = self._changes, self._planned_faults, self._observer.initial_view
         practice = self._practice
         self._wait_for_shutdowns()
         if code == 0:
             practice.observer.ended("done", "", sum(bool(request.number) for request in change_log.requests))
-        needs_lost_node = _needs_lost_node(self._cluster, hits)  # Check this before the lost nodes are powered on.
+        needs_lost_node = _needs_lost_node(
+            self._cluster, planned_faults
+        )  # Check this before the lost nodes are powered on.
         periods = self._tolerance.finish()
-        end_faults(self._cluster, change_log.clock, hits)
-        if hits and code:
+        end_faults(self._cluster, change_log.clock, planned_faults)
+        if planned_faults and code:
             resume_stopped_change(change_log, practice.observer)
         if self._recovery.sb_discarded_at is not None:
             practice.accept_data_loss(Database.SB, self._recovery.sb_discarded_at)
@@ -811,7 +824,7 @@ class _RunSupervisor:
             )
             # Check whether the refused command never returned, or ended the script, for example because of set -e.
             is_last_call = request.typed == change_log.call[0]
-            ended = is_last_call if code is None else bool(code) and (is_last_call or not hits)
+            ended = is_last_call if code is None else bool(code) and (is_last_call or not planned_faults)
             where = program.to_display_location(request)
             decides = unsupported.decides or ended or request in skipped_copies
             refused.append(
@@ -839,11 +852,20 @@ class _RunSupervisor:
             (name, line) for line, file in frames if (name := program.find_file_name(file or "")) is not None
         )
         leaderless = tuple(str(database) for database in DATABASES if rebuilds or first.leader(database) is None)
-        limit = NO_STALL_LIMIT if hits or leaderless else StallLimit(max_stall, until=misled)
-        practice_result = practice.end(limit, finished=not hits or code == 0)
+        limit = NO_STALL_LIMIT if planned_faults or leaderless else StallLimit(max_stall, until=misled)
+        practice_result = practice.end(limit, finished=not planned_faults or code == 0)
         members = {pod.node for pod in first.pods_of(CENTRAL) if pod.node}
         return ScriptRun(
-            *(code, output, changes, practice_result, bool(hits), code is None and self._stopped(), first, leaderless),
+            *(
+                code,
+                output,
+                changes,
+                practice_result,
+                bool(planned_faults),
+                code is None and self._stopped(),
+                first,
+                leaderless,
+            ),
             *(
                 tuple(refused),
                 misled,
@@ -851,7 +873,7 @@ class _RunSupervisor:
                 calls.get(change_log.call),
                 tuple(self._observer.observed_steps),
             ),
-            container_actions=self._cluster.told(),
+            container_actions=self._cluster.list_events(),
             lines_run=lines_run,
             unmatched_hosts=tuple(change_log.unmatched_hosts),
             mistake=self._recovery.mistake,
@@ -870,7 +892,9 @@ class _RunSupervisor:
             helm_assumptions=helm_assumptions,
             harmful_upgrade=next(iter(harmful), None),
             has_changed_members=set(first.node_ips) != set(self._cluster.view().node_ips),
-            output_before_damage=self._output_before_damage if not hits and self._has_safety_violation() else None,
+            output_before_damage=self._output_before_damage
+            if not planned_faults and self._has_safety_violation()
+            else None,
         )
 
     def _wait_for_shutdowns(self) -> None:
@@ -884,7 +908,7 @@ class _RunSupervisor:
         self, changes: Sequence[RecordedRequest], calls: Sequence[RecordedRequest], result: PracticeResult
     ) -> ScriptEvidence | None:
         is_healthy = not (result.end.lost or result.end.violations or result.end.problems)
-        if self._hits and is_healthy:
+        if self._planned_faults and is_healthy:
             return None
         return ScriptEvidence(
             self._practice.observer,
@@ -896,16 +920,20 @@ class _RunSupervisor:
         )
 
 
-def _lead_time(hit: PlannedFault) -> float:
-    """Return how long before the start of a script to inject ``hit``, so that it is visible and not yet over."""
-    duration = get_fault(hit.trouble).duration
+def _lead_time(fault: PlannedFault) -> float:
+    """Return how long before the start of a script to inject ``fault``, so that it is visible and not yet over."""
+    duration = get_fault(fault.fault_name).duration
     return REACTION_SECONDS + 1 if 0 < duration <= DETECTION_SECONDS else DETECTION_SECONDS
 
 
-def _needs_lost_node(cluster: SimulatedExecutor, hits: Sequence[PlannedFault]) -> bool:
-    """Return whether a database has no quorum without the nodes that ``hits`` powered off permanently."""
+def _needs_lost_node(cluster: SimulatedExecutor, planned_faults: Sequence[PlannedFault]) -> bool:
+    """Return whether a database has no quorum without the nodes that ``planned_faults`` powered off permanently."""
     powered_off = {name for _, fault, _ in cluster.fired() if fault.kind is FaultKind.NODE_DOWN for name in fault.nodes}
-    lost = {cluster.spec.address(hit.node) for hit in hits if hit.trouble == "node-loss" and hit.node in powered_off}
+    lost = {
+        cluster.spec.address(planned_fault.node)
+        for planned_fault in planned_faults
+        if planned_fault.fault_name == "node-loss" and planned_fault.node in powered_off
+    }
     if not lost:
         return False
     memberships = [set(health.member_hosts(cluster.view(), database)) for database in DATABASES]
@@ -1006,7 +1034,7 @@ def _run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Call
 
 def schedule_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, wait: float) -> None:
     """Schedule the fault ``planned_fault`` to start in ``wait`` simulated seconds."""
-    for after, kind in get_fault(planned_fault.trouble).faults:
+    for after, kind in get_fault(planned_fault.fault_name).faults:
         fault = _build_fault(cluster, planned_fault, kind)
         if not all(fault.nodes):
             continue  # The fault needs a second node, but no suitable one exists.
@@ -1029,12 +1057,12 @@ def _build_fault(cluster: SimulatedExecutor, planned_fault: PlannedFault, kind: 
 
 def end_faults(cluster: SimulatedExecutor, clock: LabClock, planned_faults: Sequence[PlannedFault]) -> None:
     """Wait for all scheduled faults, end those that would persist, and wait for nodes and pods to recover."""
-    for hit in planned_faults:
-        clock.skip(DURING_DELAY_SECONDS + hit.delay + get_fault(hit.trouble).duration)
-        lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(hit.trouble).faults]
+    for fault in planned_faults:
+        clock.skip(DURING_DELAY_SECONDS + fault.delay + get_fault(fault.fault_name).duration)
+        lasting = [FAULT_PROPERTIES[kind].ended_by for _, kind in get_fault(fault.fault_name).faults]
         for end in CLEARING_FAULTS:
             if end in lasting:
-                cluster.inject(_build_fault(cluster, hit, end))
+                cluster.inject(_build_fault(cluster, fault, end))
     if planned_faults:
         clock.skip(DETECTION_SECONDS)
 

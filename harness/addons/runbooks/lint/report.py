@@ -39,7 +39,7 @@ def format_lint_report(
         summary += f", {len(procedure.untried)} not simulated" if procedure.untried else ""
         summary = count_noun(procedure.changes, "change") if procedure.changes else summary
         summary = "no changes on a healthy cluster" if procedure.verb == "run" and not procedure.changes else summary
-        method = clean(format_execution_method(procedure.way)) if releases else "only analyzed, not run"
+        method = clean(format_execution_method(procedure.execution_method)) if releases else "only analyzed, not run"
         method = f"; {method}" if procedure.exported is None else ""
         report.append(f"{procedure.name}:{procedure.line}: {summary}{method}")
     for finding in findings:
@@ -76,7 +76,10 @@ def lint_report_data(
                 "node": procedure.node.name,
                 "steps": len(procedure.steps),
             }
-            | {"run": bool(procedure.changes), "way": procedure.way if procedure.exported is None else None}
+            | {
+                "run": bool(procedure.changes),
+                "way": procedure.execution_method if procedure.exported is None else None,
+            }
             for procedure in runbooks
         ],
         "stubs": [stub.as_dict() for stub in get_stubs()],

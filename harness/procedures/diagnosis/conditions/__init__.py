@@ -98,7 +98,7 @@ CATALOGUE: tuple[Condition, ...] = (
     *(
         plan_blockers.PODS,
         plan_blockers.detect_incomplete_rollout,
-        stale_input.partly_told,
+        stale_input.incomplete_input,
         stale_input.detect_unrecognized_input,
         client_addresses.detect_unserved_client,
         plan_blockers.DRIFT,

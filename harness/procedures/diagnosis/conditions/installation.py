@@ -107,14 +107,14 @@ def _empty_node_ips_finding(view: ClusterView, database: Database, unclustered: 
 
 
 class OvsBug(NamedTuple):
-    """A known OVS bug: its description (``words``), the commit that fixed it, and each branch's first fixed release.
+    """A known OVS bug: its description, the commit that fixed it, and each branch's first fixed release.
 
     ``images`` is a range of Kube-OVN 1.x releases, as (minor, patch) pairs. Their images may report a fixed OVS
     version although they lack the fix. ``introduced`` is the first OVS release with the bug. ``needs_manual_change`` is
     false if the bug can also affect ovnswap's procedures and an idle cluster.
     """
 
-    words: str
+    description: str
     commit: str
     fixed: tuple[tuple[int, int, int], ...]
     images: tuple[tuple[int, int], tuple[int, int]] = ((0, 0), (0, 0))
@@ -186,7 +186,7 @@ def detect_known_ovs_bugs(view: ClusterView, files: Files) -> Iterator[Check]:
             why = "in rare cases, a server that restarts during an election can trigger data loss with any procedure"
         yield Observation(
             f"OVS {view.versions.ovs} has {'known Raft bugs' if len(bugs) > 1 else 'a known Raft bug'}: "
-            f"{'; '.join(bug.words for bug in bugs)}",
+            f"{'; '.join(bug.description for bug in bugs)}",
             why,
             "upgrade Kube-OVN when convenient, because its image includes OVS",
             evidence=tuple(f"fixed in openvswitch/ovs {bug.commit}" for bug in bugs),

@@ -32,7 +32,7 @@ def detect_old_configuration(view: ClusterView, files: Files) -> Iterator[Check]
         f"correct the node list in the installer that manages Kube-OVN to {join_list(change.expected)}",
         evidence=(
             f"NODE_IPS: {join_list(view.node_ips)}",
-            *(f"finished run {run.run_id}: {run.words}" for run in change.runs),
+            *(f"finished run {run.run_id}: {run.description}" for run in change.runs),
         ),
         hosts=(*change.removed, *change.added),
     )

@@ -21,7 +21,7 @@ from harness.procedures.diagnosis.servers import (
 from harness.procedures.steps import PauseRollout
 from harness.procedures.steps.command_lines import query_all_statuses
 
-PAUSE_HELD_ROLLOUT = "pause the rollout, because an upgrade or another change of the Deployment can now cost quorum"
+PAUSE_DELAYED_ROLLOUT = "pause the rollout, because an upgrade or another change of the Deployment can now cost quorum"
 
 
 def refusals_with_id(checks: Iterable[Check], name: str) -> list[Check]:
@@ -81,7 +81,7 @@ def detect_incomplete_rollout(view: ClusterView, files: Files) -> Iterator[Check
         seen = f"the rollout of {CENTRAL} is {state}" + (", and its pods have different NODE_IPS" if addresses else "")
         todo = "if an ovnswap run was interrupted, rerun its command to resume it"
         if workload.is_held:
-            todo, commands = PAUSE_HELD_ROLLOUT, PauseRollout(CENTRAL).commands(view)
+            todo, commands = PAUSE_DELAYED_ROLLOUT, PauseRollout(CENTRAL).commands(view)
         # Resuming a run's rollout by hand would restart the members without checks.
         elif not has_temporary_min_ready(workload):
             todo += f"; otherwise find out who paused the rollout before you resume it: kubectl rollout resume {at}"

@@ -61,7 +61,7 @@ def detect_unrecognized_input(view: ClusterView, files: Files) -> Iterator[Check
 
 
 @condition("partly-told", has_plan_check=True)
-def partly_told(view: ClusterView, files: Files) -> Iterator[Check]:
+def incomplete_input(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report, in one finding, the database statuses or the pod list that the input lacks."""
     provided = [f"{database} status of {node}" for database in DATABASES for node, _ in view.statuses(database)]
     provided += ["the pod list"] * pods_are_listed(view)

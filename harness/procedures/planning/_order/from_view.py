@@ -80,7 +80,7 @@ def build_initial_model(view: ClusterView, after: tuple[str, ...]) -> InitialMod
         listed=central_template,
         made=_find_template_of_new_pods(central, central_template, scheduled=[*scheduled.values()], pending=pending),
         replicas=central.replicas,
-        held=central.paused,
+        paused=central.paused,
         known=_find_members_known_to_clients(view, hosts, members={*nb, *sb}),
     )
 

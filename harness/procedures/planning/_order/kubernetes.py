@@ -38,7 +38,7 @@ class Transition(NamedTuple):
 
 def settle(change: MembershipChange, state: ModelState) -> Transition:
     """Advance the model until it is stable."""
-    if state.held:
+    if state.paused:
         return _schedule_pods(change, state, counts_startup=True)
     cost, state = _schedule_pods(change, state._replace(made=state.listed), counts_startup=True)
     # The rollout continues as soon as a new pod is Ready, which can be before its servers have caught up.
@@ -149,7 +149,7 @@ def choose_growing_template(state: ModelState) -> Template:
 
     In a paused Deployment, the larger ReplicaSet grows, or the newer one if they are the same size.
     """
-    if not state.held:
+    if not state.paused:
         return state.made
 
     def rank(template: Template) -> tuple[int, bool, bool]:

@@ -145,7 +145,7 @@ class ModelState(NamedTuple):
         labels: The nodes that have the ovn-central label.
         listed: The template of the Deployment.
         made: The template that new pods get. While the rollout is paused, this can be the previous one.
-        held: Whether the rollout is paused.
+        paused: Whether the rollout is paused.
         kept: Whether the pods of departing members are deleted last.
         known: The nodes that every write client lists. Without write clients, that is every node.
     """
@@ -157,7 +157,7 @@ class ModelState(NamedTuple):
     listed: Template
     made: Template
     replicas: int
-    held: bool = False
+    paused: bool = False
     kept: bool = False
     known: NodeSet = EVERY_NODE
 

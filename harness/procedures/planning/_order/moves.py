@@ -222,10 +222,10 @@ def _is_list_shortened_early(change: MembershipChange, state: ModelState, templa
 
 
 def _list_rollout_commands(change: MembershipChange, state: ModelState) -> Iterator[ModelStep]:
-    if not state.held:
-        yield _apply(change, ModelCommand(CommandKind.HOLD), before=state, after=state._replace(held=True))
+    if not state.paused:
+        yield _apply(change, ModelCommand(CommandKind.HOLD), before=state, after=state._replace(paused=True))
         return
-    yield _apply(change, ModelCommand(CommandKind.RELEASE), before=state, after=state._replace(held=False))
+    yield _apply(change, ModelCommand(CommandKind.RELEASE), before=state, after=state._replace(paused=False))
     for node in kubernetes.find_next_to_replace(change, state):
         rolled = kubernetes.replace_pod(change, state, node)
         cost = rolled.cost.plus(OrderCost(commands=COMMANDS_PER_ROLL))

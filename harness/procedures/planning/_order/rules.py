@@ -45,7 +45,7 @@ def select_guarded_moves(change: MembershipChange, state: ModelState, moves: lis
 
 def _is_command_allowed(change: MembershipChange, state: ModelState, command: ModelCommand) -> bool:
     # An active rollout would restart members whenever it can, so ovn-central changes only while it is paused.
-    if not state.held:
+    if not state.paused:
         return command.verb in (CommandKind.HOLD, CommandKind.TELL)
     match command.verb:
         case CommandKind.KICK_NB | CommandKind.KICK_SB:
@@ -61,7 +61,7 @@ def _is_command_allowed(change: MembershipChange, state: ModelState, command: Mo
             return _can_roll(change, state, command.what)
         case CommandKind.RELEASE:
             # The rollout is resumed only when it has no pod left to replace.
-            return change.is_done(state._replace(held=False))
+            return change.is_done(state._replace(paused=False))
     return True
 
 

@@ -93,7 +93,7 @@ def test_faults_at_changed_steps_run_first() -> None:
     changed = dict.fromkeys(VARIANTS[:2], (7, 20))
     count = 2 * len(select_gate_faults())
     cases = islice(generate_single_fault_cases(GUARDED, VARIANTS[:2], changed), count)
-    combinations = {(item.case.hits[0].step, item.case.hits[0].trouble) for item in cases}
+    combinations = {(item.case.planned_faults[0].step, item.case.planned_faults[0].fault_name) for item in cases}
     assert ({step for step, _ in combinations}, len(combinations)) == ({7, 20}, count)
 
 

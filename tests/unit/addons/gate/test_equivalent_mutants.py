@@ -36,7 +36,7 @@ def baseline_cluster(verb: str) -> MutantCluster:
 def baseline_progress(verb: str) -> tuple[tuple[str, Step, ClusterView], ...]:
     """Return the kind, step and cluster view for each progress event of a fault-free run."""
     with closing(open_lab(baseline_cluster(verb).case)) as lab:
-        plan = build_plan(baseline_cluster(verb).case.wanted, lab.view(), lab.files)
+        plan = build_plan(baseline_cluster(verb).case.request, lab.view(), lab.files)
         entries: list[tuple[str, Step, ClusterView]] = []
 
         def watch(progress: Progress) -> None:

@@ -45,7 +45,7 @@ def build_plan_case(verb: str, *faults: str) -> Case:
     (subject,) = built_in_subjects(f"guarded:{verb}", (3,))
     variant = subject.select_clusters(VERSION_PROFILES[:1])[0]
     request = PlanRequest.from_fixed_plan(subject.plan(variant)[0])
-    return replace(subject.case(variant), wanted=request, hits=tuple(map(PlannedFault.parse, faults)))
+    return replace(subject.case(variant), request=request, planned_faults=tuple(map(PlannedFault.parse, faults)))
 
 
 @pytest.mark.slow

@@ -23,7 +23,7 @@ VARIANT = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
 
 def rehearse(fault: str) -> RunSummary:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    run = single_run.run(step_lookup.hit(subject.case(VARIANT), fault))
+    run = single_run.run(step_lookup.with_fault(subject.case(VARIANT), fault))
     assert (run.verdict, violated_invariants(run)) == (Verdict.STUCK, ["P13"]), run.reasons
     return run
 
@@ -49,7 +49,7 @@ def test_pause_does_not_exempt_other_problem(late_pause: RunSummary) -> None:
 
 @pytest.mark.parametrize("fault", ["1:before:foreign-pause", "23:during:operator-dies"])
 def test_pause_that_procedure_had_to_end_is_not_exempt(late_pause: RunSummary, fault: str) -> None:
-    own_pause = replace(late_pause, case=replace(late_pause.case, hits=(PlannedFault.parse(fault),)))
+    own_pause = replace(late_pause, case=replace(late_pause.case, planned_faults=(PlannedFault.parse(fault),)))
     assert exemptions(late_pause, own_pause) == [False, True]
 
 

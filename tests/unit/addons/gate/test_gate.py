@@ -92,11 +92,11 @@ def test_cluster_variants_cover_every_size_role_and_version(verb: str) -> None:
 )
 def test_target_node_is_leader_follower_or_first_as_cluster_variant_specifies(variant: ClusterVariant) -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    with closing(open_lab(Case(subject.case(variant).wanted, variant.spec, moved=variant.has_moved_leader))) as lab:
+    with closing(open_lab(Case(subject.case(variant).request, variant.spec, moved=variant.has_moved_leader))) as lab:
         view = lab.view()
         leaders = {pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
         node = find_target_node(variant, view)
-        assert subject.case(variant).wanted.node == node
+        assert subject.case(variant).request.node == node
     assert (node in leaders) == (variant.target_role in (LEADER, "first, leads"))
     assert (node == "kube-ovn-control-plane") == (variant.target_role in (FIRST, "first, leads"))
     assert variant.target_role != FOLLOWER or node not in leaders
@@ -141,7 +141,7 @@ def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> N
     (subject,) = subjects_from_file(exported(), "plan.md")
     variants = subject.select_clusters((V1_13_OVS_3_1,))
     assert {variant.members for variant in variants} == {3}
-    requests = {subject.case(variant).wanted for variant in variants}
+    requests = {subject.case(variant).request for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
     assert all(entry.given is None for entry in requests), "the procedure must be replanned after an interruption"
     assert gate_plan(subject, replace(SINGLE_RUN, profiles=(V1_13_OVS_3_1,))).verdict == PASSED
@@ -154,7 +154,7 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
     assert len(dropped) == len(sections)
     (subject,) = subjects_from_file("".join(dropped).encode(), "plan.md")
     result = gate_plan(subject, SINGLE_RUN)
-    assert subject.case(result.variants[0]).wanted.given is not None
+    assert subject.case(result.variants[0]).request.given is not None
     assert result.verdict == FAILED
     levels = {entry.rule: entry.level for entry in result.findings}
     assert (levels["ONE-DATABASE"], levels["REMOVE-ORDER"]) == ("warning", "error")  # The latter compares the steps.
@@ -226,7 +226,7 @@ def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.Monk
     (subject,) = built_in_subjects("guarded:remove", (3,))
     result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     run = result.failures[0].shortest_run
-    assert (result.verdict, run.violations[0].invariant, run.case.hits) == (FAILED, "L2", ())
+    assert (result.verdict, run.violations[0].invariant, run.case.planned_faults) == (FAILED, "L2", ())
     assert f"next: {format_replay_command(result, run.case)}" in format_gate_report([result])
 
 
@@ -360,7 +360,9 @@ def test_failure_is_exempt_if_fault_would_cause_it_without_any_procedure() -> No
     variant = cluster_variants("remove", (3,), VERSION_PROFILES[:1])[0]
     stale_member = "nb has 2 servers configured at 172.18.0.4, and all but one are stale members"
     for fault, is_exempt in (("wipe", True), ("crash", False)):
-        case = replace(subject.case(variant), hits=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),))
+        case = replace(
+            subject.case(variant), planned_faults=(PlannedFault.parse(f"1:before:{fault}@kube-ovn-control-plane2"),)
+        )
         stuck = replace(single_run.run(case), verdict=Verdict.STUCK, problems=build_reasons(stale_member))
         (failure,) = group_failures([("faults", variant, stuck)])
         assert bool(find_single_fault_exemption(failure.shortest_run, "remove", Controls())) == is_exempt

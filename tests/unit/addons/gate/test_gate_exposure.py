@@ -51,11 +51,17 @@ def test_first_round_includes_every_step_that_lowers_tolerance_on_any_cluster() 
     first_round, others = split_first_round(cases)
 
     def lowest(selected: list[StageCase]) -> set[tuple[int, str]]:
-        hits = (item.case.hits[0] for item in selected)
-        return {(hit.step, hit.trouble) for hit in hits if hit.position is Position.TOLERANCE and hit.node}
+        planned_faults = (item.case.planned_faults[0] for item in selected)
+        return {
+            (fault.step, fault.fault_name)
+            for fault in planned_faults
+            if fault.position is Position.TOLERANCE and fault.node
+        }
 
     assert lowest(first_round) == lowest(cases) != set()
-    assert len(first_round) == len({(item.case.hits[0].step, item.case.hits[0].trouble) for item in cases})
+    assert len(first_round) == len(
+        {(item.case.planned_faults[0].step, item.case.planned_faults[0].fault_name) for item in cases}
+    )
     assert len(first_round) + len(others) == len(cases)
 
 
@@ -81,13 +87,13 @@ def test_script_fault_at_lowest_tolerance_costs_quorum(script_path: Path) -> Non
     assert [step.number for step in exposure.steps] == [3]
     assert exposure.seconds == pytest.approx(baseline.summary(case).at_zero, abs=0.5)
 
-    hits = find_lowest_tolerance_faults(baseline, ["restart"])
-    assert [(hit.step, hit.tolerance) for hit in hits] == [(3, 0), (3, 0)]
-    faulty = replace(case, hits=(hits[0],))
+    planned_faults = find_lowest_tolerance_faults(baseline, ["restart"])
+    assert [(fault.step, fault.tolerance) for fault in planned_faults] == [(3, 0), (3, 0)]
+    faulty = replace(case, planned_faults=(planned_faults[0],))
     assert script.run(faulty, lambda: False).summary(faulty).lowest < 0
 
     # The fault belongs to an earlier change, so it must not wait for the restart.
-    early = replace(case, hits=(PlannedFault.parse(f"2:tolerance=0:restart@{hits[0].node}"),))
+    early = replace(case, planned_faults=(PlannedFault.parse(f"2:tolerance=0:restart@{planned_faults[0].node}"),))
     assert script.run(early, lambda: False).summary(early).lowest == 0
 
 

@@ -132,8 +132,8 @@ def never_ends(run, case):
 RehearsalRun.switch_case = never_ends
 if __name__ == "__main__":
     case = Case(PlanRequest("guarded", "remove", "kube-ovn-control-plane3"))
-    hits = [(PlannedFault.parse(f"{step}:before:operator-pauses"),) for step in range(1, 20)]
-    list(worker_pool.run([replace(case, hits=one) for one in hits], int(sys.argv[1])))
+    faults = [(PlannedFault.parse(f"{step}:before:operator-pauses"),) for step in range(1, 20)]
+    list(worker_pool.run([replace(case, planned_faults=one) for one in faults], int(sys.argv[1])))
 """
 
 

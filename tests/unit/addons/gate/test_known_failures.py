@@ -30,7 +30,7 @@ def corpus_faults(name: str, entry: str, verb: str = "remove") -> list[str]:
     (subject,) = built_in_subjects(name)
     result = corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, verb), VERSION_PROFILES)
     (case,) = [case for variant, case in result if variant.known_failure == entry]
-    return [str(fault) for fault in case.hits]
+    return [str(fault) for fault in case.planned_faults]
 
 
 @pytest.mark.slow
@@ -85,7 +85,7 @@ def test_exported_runbook_is_tested_with_known_failures_of_its_procedure() -> No
     result = list(
         corpus_stage.generate_corpus_cases(subject, corpus_stage.known_scenarios(ENTRIES, "remove"), VERSION_PROFILES)
     )
-    assert {case.wanted.procedure for _, case in result} == {"guarded"}
+    assert {case.request.procedure for _, case in result} == {"guarded"}
     assert {variant.members for variant, _ in result} == {3}, "the plan was exported for three members"
 
 
@@ -116,7 +116,7 @@ def test_stage_suggests_corpus_option_if_corpus_is_missing() -> None:
     result = gate_plan(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
     assert stage.total_runs == 0
-    assert mentions(stage.words, "--corpus DIR")
+    assert mentions(stage.description, "--corpus DIR")
 
 
 def test_missing_or_empty_corpus_directory_is_rejected(tmp_path: Path) -> None:

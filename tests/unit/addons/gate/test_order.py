@@ -21,7 +21,7 @@ BUGS_BY_NAME = {bug.name: bug for bug in BUGS}
 
 @pytest.fixture(scope="module")
 def faults():
-    return [case.case.hits[0] for case in generate_single_fault_cases(SUBJECT, [VARIANT])]
+    return [case.case.planned_faults[0] for case in generate_single_fault_cases(SUBJECT, [VARIANT])]
 
 
 @pytest.fixture(scope="module")
@@ -36,13 +36,15 @@ def test_order_has_every_single_fault_exactly_once(faults, points):
 
 def test_order_starts_with_one_interruption_at_each_step(faults, points):
     numbers = {point.step for point in points}
-    assert {(fault.step, fault.trouble) for fault in faults[: len(numbers)]} == {(n, "operator-dies") for n in numbers}
+    assert {(fault.step, fault.fault_name) for fault in faults[: len(numbers)]} == {
+        (n, "operator-dies") for n in numbers
+    }
 
 
 def test_loss_of_remaining_member_before_each_restart_runs_early(faults):
     plan, _ = SUBJECT.plan(VARIANT)
     restarts = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, steps.RollNextPod)]
-    early = {fault.step for fault in faults[:150] if fault.trouble == "node-loss"}
+    early = {fault.step for fault in faults[:150] if fault.fault_name == "node-loss"}
     assert set(restarts[1:]) <= early
 
 
@@ -52,7 +54,9 @@ def test_early_node_faults_hit_running_members(faults, points):
 
 
 def test_order_is_same_in_every_call(faults):
-    assert [case.case.hits[0] for case in islice(generate_single_fault_cases(SUBJECT, [VARIANT]), 300)] == faults[:300]
+    assert [
+        case.case.planned_faults[0] for case in islice(generate_single_fault_cases(SUBJECT, [VARIANT]), 300)
+    ] == faults[:300]
 
 
 def test_every_edit_of_benchmark_applies(tmp_path):

@@ -57,7 +57,7 @@ ALL_FAILURES_DIGEST = "84aaab8047df2e20"
 def generate_faults():
     for step in (1, 2, 3):
         for node in "abc":
-            case = replace(CASE, hits=(PlannedFault(step, Position.BEFORE, "crash", node),))
+            case = replace(CASE, planned_faults=(PlannedFault(step, Position.BEFORE, "crash", node),))
             yield StageCase("faults", VARIANT, case, 3, is_revealing=step == 1 and node != "c")
 
 
@@ -81,7 +81,7 @@ def lose_quorum(case):
 
 
 def stall(case, seconds=100.0):
-    if case.hits:
+    if case.planned_faults:
         return succeed(case)
     violation = WriteOutage(Database.SB, 0.0, seconds, 18.0, None).violation
     return replace(succeed(case), verdict=Verdict.STUCK, problems=(violation,), stalls=(0.0, seconds))
@@ -119,7 +119,7 @@ def test_timeout_at_any_run_is_inconclusive(simulate, runs):
 
 
 def test_new_failure_blocks_although_gate_times_out_afterwards():
-    result = gate(lambda case: lose_quorum(case) if case.hits else succeed(case), budget=28)
+    result = gate(lambda case: lose_quorum(case) if case.planned_faults else succeed(case), budget=28)
     assert (result.verdict, result.pull_request.has_missing_runs) == (FAILED, True)
     assert mentions("\n".join(format_gate_report([result])), "approve: not possible", result.incomplete_reason)
 
@@ -135,7 +135,7 @@ def test_rare_failure_of_base_is_inherited_unless_it_now_occurs_with_usual_timin
 
 def test_fault_at_new_change_keeps_its_distance_from_previous_change():
     placements = map_faults([PlannedFault.parse("2:after:crash@a")], "axb", "ab", first_step=0, times=(1, 10, 40))
-    assert [(hit.step, hit.delay) for (hit,) in placements] == [(1, 9), (2, 0)]
+    assert [(fault.step, fault.delay) for (fault,) in placements] == [(1, 9), (2, 0)]
 
 
 def test_stall_of_plan_is_inherited_unless_it_is_longer():
@@ -208,7 +208,7 @@ def test_incomplete_change_is_new_if_script_no_longer_reports_error():
 )
 def test_fault_follows_its_step_to_base(fault, steps, expected):
     placements = map_faults([PlannedFault.parse(f"{fault}:crash@a")], steps, "abc", first_step=0)
-    assert [str(hit) for (hit,) in placements] == [f"{position}:crash@a" for position in expected]
+    assert [str(planned_fault) for (planned_fault,) in placements] == [f"{position}:crash@a" for position in expected]
 
 
 def approve(result, digest="", subject=NEW):
@@ -224,9 +224,9 @@ def test_released_approval_covers_difference_but_no_failure():
 
 
 def fail_in_many_ways(case):
-    if not case.hits:
+    if not case.planned_faults:
         return stall(case)
-    step, node = case.hits[0].step, case.hits[0].node
+    step, node = case.planned_faults[0].step, case.planned_faults[0].node
     return violate(f"P{step + 1}", case=case, without=900.0 if node == "b" else 2.0)
 
 
@@ -266,11 +266,11 @@ def test_only_unmerged_approval_of_same_procedure_is_reported_as_expired(tmp_pat
 
 
 def test_approval_covers_neither_lost_write_nor_other_cluster():
-    failed = gate(lambda case: lose_quorum(case) if case.hits else succeed(case))
+    failed = gate(lambda case: lose_quorum(case) if case.planned_faults else succeed(case))
     digest = approve(failed).approval_digest
     assert approve(failed, digest).verdict == PASSED
     assert approve(failed, digest, replace(NEW, member_counts=(5,))).verdict == FAILED
-    lost = gate(lambda case: violate("P2", "S17", case=case) if case.hits else succeed(case))
+    lost = gate(lambda case: violate("P2", "S17", case=case) if case.planned_faults else succeed(case))
     assert approve(lost, digest).verdict == FAILED
 
 

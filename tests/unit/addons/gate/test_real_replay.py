@@ -45,7 +45,7 @@ def _servers_are_available(monkeypatch: pytest.MonkeyPatch) -> None:
 QUORUM = make_run(Verdict.UNSAFE, "P2: 80 s: nb: 1 of 2 servers run")
 INCOMPLETE = make_run(Verdict.STUCK, "L2: incomplete", stops_at=13)
 SCRIPT = replace(
-    QUORUM[0], case=replace(CASE, wanted=PlanRequest("script", "run", "")), problems=build_reasons("lost"), lowest=-1
+    QUORUM[0], case=replace(CASE, request=PlanRequest("script", "run", "")), problems=build_reasons("lost"), lowest=-1
 )
 
 

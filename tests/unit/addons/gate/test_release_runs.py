@@ -50,7 +50,7 @@ def list_releases(cases):
 @pytest.mark.parametrize("profiles", [VERSION_PROFILES, VERSION_PROFILES[:1]], ids=["strict", "default"])
 def test_each_release_runs_before_first_fault(shard, profiles):
     cases, result = run_gate(profiles=profiles, selection=CaseSelection(shard=shard))
-    assert list_releases(takewhile(lambda case: not case.hits, cases)) == RELEASES
+    assert list_releases(takewhile(lambda case: not case.planned_faults, cases)) == RELEASES
     assert (result.verdict, list(result.tested_releases)) == (PASSED, RELEASES)
 
 
@@ -58,14 +58,14 @@ def test_each_release_runs_before_first_fault(shard, profiles):
 def test_failure_on_deciding_release_ends_gate_after_other_releases(failing_release):
     cases, result = run_gate(failing_release)
     assert (list_releases(cases), result.verdict) == (RELEASES, FAILED)
-    assert not any(case.hits for case in cases)
+    assert not any(case.planned_faults for case in cases)
     assert any(failing_release in line for line in format_gate_report([result], details=False))
 
 
 def test_failure_on_other_release_is_warning_that_names_all_its_releases():
     cases, result = run_gate("v1.15.9", profiles=VERSION_PROFILES[:1])
     assert result.verdict == PASSED
-    assert list_releases(case for case in cases if case.hits) == RELEASES[:1]
+    assert list_releases(case for case in cases if case.planned_faults) == RELEASES[:1]
     (warning,) = gate_data([result])["subjects"][0]["warnings"]
     assert mentions(warning, "v1.15.9", "1.29")
     assert warning in "\n".join(format_gate_report([result], details=False))
@@ -93,12 +93,12 @@ def test_verdict_names_tested_cluster_and_warns_if_release_is_unexamined(release
 def test_each_hazard_of_replacement_runs_before_first_fault():
     (subject,) = built_in_subjects("guarded:replace", (3,))
     cases, _ = run_gate(profiles=VERSION_PROFILES[:1], subject=subject)
-    early = list(takewhile(lambda case: not case.hits, cases))
-    spare = early[0].wanted.spare
+    early = list(takewhile(lambda case: not case.planned_faults, cases))
+    spare = early[0].request.spare
     assert {case.spec.begin for case in early} == {(), (("old-files", spare),), (("leads", spare),)}
     (moved,) = (case for case in early if case.moved)
     with closing(open_lab(moved)) as lab:
-        assert lab.view().leader(Database.NB)[0] == moved.wanted.node
+        assert lab.view().leader(Database.NB)[0] == moved.request.node
 
 
 def test_exported_runbook_gets_every_release_with_matching_kubernetes():

@@ -54,7 +54,7 @@ def generate_faults() -> Iterator[StageCase]:
 
 def generate_pairs() -> Iterator[StageCase]:
     for step in (2, 3):
-        yield StageCase("pairs", SMALL, Case(REQUEST, hits=(build_fault(1), build_fault(step))))
+        yield StageCase("pairs", SMALL, Case(REQUEST, planned_faults=(build_fault(1), build_fault(step))))
 
 
 STAGES = build_stages(
@@ -73,7 +73,7 @@ def get_stuck(case: Case) -> RunSummary:
 
 
 def stall_at_first_steps(case: Case) -> RunSummary:
-    return get_stuck(case) if len(case.hits) == 1 and case.hits[0].step == 1 else succeed(case)
+    return get_stuck(case) if len(case.planned_faults) == 1 and case.planned_faults[0].step == 1 else succeed(case)
 
 
 def run_gate(
@@ -89,10 +89,12 @@ def run_gate(
 
 
 def test_exempt_run_does_not_exempt_runs_with_same_failure() -> None:
-    result = run_gate(stall_at_first_steps, find_exemption=lambda _, run: "why" * (run.case.hits[0].node == "a"))
+    result = run_gate(
+        stall_at_first_steps, find_exemption=lambda _, run: "why" * (run.case.planned_faults[0].node == "a")
+    )
     (failure,), (tolerated,) = result.failures, result.tolerated_failures
     assert (result.verdict, failure.count, tolerated.count) == (FAILED, 2, 2)
-    assert failure.shortest_run.case.hits[0].node == "b"
+    assert failure.shortest_run.case.planned_faults[0].node == "b"
     assert result.metrics.pass_percent == pytest.approx(100 * (ALL_RUNS - 4) / (ALL_RUNS - 2))
 
 
@@ -107,15 +109,17 @@ def test_reports_count_exempt_runs_separately() -> None:
 
 
 def test_gate_is_inconclusive_if_every_run_with_fault_is_exempt() -> None:
-    result = run_gate(lambda case: get_stuck(case) if case.hits else succeed(case), find_exemption=lambda *_: "why")
+    result = run_gate(
+        lambda case: get_stuck(case) if case.planned_faults else succeed(case), find_exemption=lambda *_: "why"
+    )
     assert result.verdict == INCONCLUSIVE
 
 
 def test_stuck_pair_is_tolerated_only_if_it_ends_with_quorum() -> None:
     def simulate(case: Case) -> RunSummary:
-        if len(case.hits) < 2:
+        if len(case.planned_faults) < 2:
             return succeed(case)
-        return replace(get_stuck(case), ends_without_quorum=case.hits[1].step == 3)
+        return replace(get_stuck(case), ends_without_quorum=case.planned_faults[1].step == 3)
 
     result = run_gate(simulate)
     assert [failure.shortest_run.ends_without_quorum for failure in result.failures] == [True]
@@ -132,7 +136,7 @@ def test_run_is_not_counted_if_its_control_run_is_interrupted() -> None:
 
 def test_failure_is_reported_with_run_that_also_fails_in_new_lab() -> None:
     def repeat(case: Case) -> RunSummary:
-        return get_stuck(case) if case.hits[0].node == "b" else succeed(case)
+        return get_stuck(case) if case.planned_faults[0].node == "b" else succeed(case)
 
     (failure,) = run_gate(stall_at_first_steps, repeat=repeat).failures
     assert repeat(failure.shortest_run.case).has_failed
@@ -172,7 +176,9 @@ def test_gate_stops_after_failure_without_fault() -> None:
 
 def test_fault_without_effect_is_retried_on_other_node_and_is_not_coverage() -> None:
     def simulate(case: Case) -> RunSummary:
-        has_no_effect = len(case.hits) == 1 and (case.hits[0].node == "a" or case.hits[0].step == 2)
+        has_no_effect = len(case.planned_faults) == 1 and (
+            case.planned_faults[0].node == "a" or case.planned_faults[0].step == 2
+        )
         return replace(succeed(case), verdict=Verdict.VOID) if has_no_effect else succeed(case)
 
     only_first_tries = run_gate(simulate, GateSettings(budget=None, runs=2 + 2 * STEPS, min_coverage=FIRST_ROUND))
@@ -183,7 +189,7 @@ def test_fault_without_effect_is_retried_on_other_node_and_is_not_coverage() -> 
 
 def test_gate_is_inconclusive_if_worker_loses_run_of_required_round() -> None:
     runner = StageRunner(STAGES, replace(NO_LIMIT, min_coverage=FIRST_ROUND), lambda *_: None, 0.0)
-    runner.run_cases(lambda cases: (succeed(case) for case in cases if case.hits[:1] != (build_fault(4),)))
+    runner.run_cases(lambda cases: (succeed(case) for case in cases if case.planned_faults[:1] != (build_fault(4),)))
     result = runner.result(SUBJECT, "")
     assert result.verdict == INCONCLUSIVE
     assert "worker was lost" in result.incomplete_reason

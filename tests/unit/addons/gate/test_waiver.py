@@ -46,7 +46,7 @@ def run_removal_from_two_members(edit: Callable[[list[Step]], list[Step]]) -> Ru
     variant = subject.select_clusters((V1_13_OVS_3_1,))[3]
     plan = subject.plan(variant)[0]
     request = PlanRequest.from_fixed_plan(replace(plan, steps=tuple(edit(list(plan.steps)))))
-    return single_run.run(replace(subject.case(variant), wanted=replace(request, accept_stall=True)))
+    return single_run.run(replace(subject.case(variant), request=replace(request, accept_stall=True)))
 
 
 @pytest.mark.slow

@@ -31,6 +31,8 @@ from harness.cluster.spec import ClusterSpec
 def test_file_tool_behaves_like_coreutils(tmp_path: Path, command: str, expected: str) -> None:
     (tmp_path / "files.sh").write_text(f"cd /tmp; mkdir d; touch d/a d/b\n{command}\n", encoding="utf-8")
     assert (
-        run_script(tmp_path / "files.sh", ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED).output.split()
+        run_script(
+            tmp_path / "files.sh", ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED
+        ).output.split()
         == expected.split()
     )

@@ -133,7 +133,7 @@ def test_gate_uses_node_name_from_runbook_only_for_matching_cluster_size() -> No
         (REMOVE_SCRIPT + LISTING.replace("# ", "")).replace("#!/bin/sh\n", "").encode(), "a.md"
     )
     targets = {
-        (shape.members, shape.target_role): subject.case(shape).wanted.node for shape in subject.select_clusters()
+        (shape.members, shape.target_role): subject.case(shape).request.node for shape in subject.select_clusters()
     }
     assert targets[3, "follower"] == "pool-b"
     assert targets[5, "follower"] == "kube-ovn-control-plane5"

@@ -107,7 +107,7 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
     subject = replace(subject, max_stall=55.0)
     result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.verdict == verdict, result.reasons
-    assert [why in failure.words for failure in result.failures] == [True] * bool(why)
+    assert [why in failure.description for failure in result.failures] == [True] * bool(why)
     assert not result.errors
 
 
@@ -116,8 +116,8 @@ def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     """The script removes a file without waiting for its kick to commit, which a fault at its fourth change reveals."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
     result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=(V1_13_OVS_3_1,)))
-    assert result.way.startswith(INTERPRETED)
-    assert numbers_in(result.way) == [5]
+    assert result.execution_method.startswith(INTERPRETED)
+    assert numbers_in(result.execution_method) == [5]
     (failure,) = (failure for failure in result.failures if failure.stages == ("faults",))
     assert any(reason.startswith("P4") for reason in failure.shortest_run.reasons)
 
@@ -155,9 +155,9 @@ def test_incomplete_repair_is_exempt_only_if_its_target_node_is_lost(
 ) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
     shape = subject.select_clusters((V1_13_OVS_3_1,))[0]
-    case = replace(subject.case(shape), hits=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
+    case = replace(subject.case(shape), planned_faults=(PlannedFault.parse(f"9:before:node-loss@{node}"),))
     run = single_run.run(case)
-    assert case.wanted.node == "edge-b"
+    assert case.request.node == "edge-b"
     stop = Violation("L2", "stopped", kind=ViolationKind.INCOMPLETE_RUN)
     stuck = replace(run, verdict=Verdict.STUCK, problems=(stop, *build_reasons(*other_reasons)))
     if node == "edge-b":
@@ -176,7 +176,7 @@ def test_runbook_is_not_blamed_for_stopping_after_unrelated_fault(fault: str) ->
     name = "in-fourth-reachable.md"
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
     shape = subject.select_clusters(VERSION_PROFILES[:1])[0]
-    run = single_run.run(replace(subject.case(shape), hits=(PlannedFault.parse(fault),), pace=60.0))
+    run = single_run.run(replace(subject.case(shape), planned_faults=(PlannedFault.parse(fault),), pace=60.0))
     (failure,) = group_failures([("faults", shape, run)])
     assert find_single_fault_exemption(failure.shortest_run, "add", NoControls())
     (false_success,) = group_failures([("faults", shape, replace(run, ends=("done",)))])

@@ -53,7 +53,7 @@ def list_findings(report: dict[str, Any], level: str = "error") -> list[tuple[st
 
 
 def run(folder: Path, lines: list[str]) -> ScriptRun:
-    return run_script(write(folder, lines), ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED)
+    return run_script(write(folder, lines), ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED)
 
 
 @pytest.mark.parametrize("copy", ["mv -f {} {}", "cp {} {}", "install -o root -m 0600 {} {}"])

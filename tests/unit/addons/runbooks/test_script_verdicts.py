@@ -50,14 +50,19 @@ def scripts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Yield a directory of scripts and stub their execution. Each script's name determines its result."""
 
     def run(
-        path: Path, _spec: object, hits: object = (), _seed: object = None, stopped: object = None, **_: object
+        path: Path,
+        _spec: object,
+        planned_faults: object = (),
+        _seed: object = None,
+        stopped: object = None,
+        **_: object,
     ) -> ScriptRun:
-        if "interrupted" in path.name and bool(hits) == ("late" in path.name):
+        if "interrupted" in path.name and bool(planned_faults) == ("late" in path.name):
             os.kill(os.getpid(), signal.SIGINT)
-            return make_run(has_fault=bool(hits), stopped=True)
+            return make_run(has_fault=bool(planned_faults), stopped=True)
         return make_run(
-            "a server is missing" if "bad" in path.name and bool(hits) == ("late" in path.name) else "",
-            has_fault=bool(hits),
+            "a server is missing" if "bad" in path.name and bool(planned_faults) == ("late" in path.name) else "",
+            has_fault=bool(planned_faults),
         )
 
     before = signal.signal(
@@ -150,7 +155,7 @@ def test_default_runs_cover_every_change_and_many_fault_types() -> None:
     assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(script_campaign.FAULTS) * 3 + (1 + 6 * 2)
     first = faults[: script_campaign.DEFAULT_FAULT_RUNS]
     assert {fault.step for fault in first} == set(range(7))
-    assert len({fault.trouble for fault in first}) > 8
+    assert len({fault.fault_name for fault in first}) > 8
     assert script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=1) not in (
         faults,
         script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=2),

@@ -33,11 +33,13 @@ def test_jq_reads_field_named_env(tmp_path: Path) -> None:
     query = '.spec.template.spec.containers[0].env[] | select(.name == "NODE_IPS") | .value'
     (path := tmp_path / "a.sh").write_text(f"kubectl -n kube-system get deploy ovn-central -o json | jq -r '{query}'\n")
     spec = ClusterSpec(versions=V1_13_OVS_3_1)
-    assert run_script(path, spec, way=INTERPRETED).output.strip() == ",".join(spec.addresses()[: spec.members])
+    assert run_script(path, spec, execution_method=INTERPRETED).output.strip() == ",".join(
+        spec.addresses()[: spec.members]
+    )
 
 
 @pytest.mark.parametrize("query", ["env.HOME", ".a|env", ".[env:]", "$ENV.HOME"])
 def test_jq_rejects_access_to_environment(tmp_path: Path, query: str) -> None:
     (path := tmp_path / "a.sh").write_text(f"echo '{{}}' | jq '{query}'\n")
     with pytest.raises(BadInput):
-        run_script(path, ClusterSpec(versions=V1_13_OVS_3_1), way=INTERPRETED)
+        run_script(path, ClusterSpec(versions=V1_13_OVS_3_1), execution_method=INTERPRETED)

@@ -41,9 +41,9 @@ def _work_in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("swap.sh").write_text(WRAPPER)
 
 
-def run_text(text: str, *faults: str, way: str = INTERPRETED) -> ScriptRun:
+def run_text(text: str, *faults: str, execution_method: str = INTERPRETED) -> ScriptRun:
     Path("swap.sh").write_text(text)
-    return run_script(Path("swap.sh"), SPEC, [*map(PlannedFault.parse, faults)], way=way)
+    return run_script(Path("swap.sh"), SPEC, [*map(PlannedFault.parse, faults)], execution_method=execution_method)
 
 
 @pytest.mark.parametrize(
@@ -90,8 +90,8 @@ def test_lint_rejects_stub_for_script_that_changes_cluster(command: str) -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", METHODS)
-def test_stub_replaces_every_form_of_call_and_prints_plain_text(way: str) -> None:
+@pytest.mark.parametrize("execution_method", METHODS)
+def test_stub_replaces_every_form_of_call_and_prints_plain_text(execution_method: str) -> None:
     Path("tools").mkdir()
     Path("tools/real.sh").write_text("#!/bin/bash\necho real\n")
     text = "$(echo a) `echo b` $HOME 'c\" %s \\n =é"
@@ -99,7 +99,9 @@ def test_stub_replaces_every_form_of_call_and_prints_plain_text(way: str) -> Non
     calls += ["sudo notify", "timeout 5 notify", "kubectl get nodes | notify", f"ssh {FIRST} notify"]
     calls += ["tools/real.sh", "bash tools/real.sh", "uname", '"$(echo /usr/bin)"/uname']
     with use_stubs([Stub(name, text) for name in ("notify", "real.sh", "uname", "curl")]):
-        run = run_text("\n".join(["set -eo pipefail", "command -v notify >/dev/null", *calls]), way=way)
+        run = run_text(
+            "\n".join(["set -eo pipefail", "command -v notify >/dev/null", *calls]), execution_method=execution_method
+        )
     assert run.output.splitlines() == [text] * len(calls)
     assert (run.code, run.refused) == (0, ())
 
@@ -143,9 +145,9 @@ def test_lint_passes_document_only_with_stub() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", METHODS)
-def test_apply_replaces_member_despite_failed_call(way: str) -> None:
-    run = run_text(APPLY, "3:before:failed-call", way=way)
+@pytest.mark.parametrize("execution_method", METHODS)
+def test_apply_replaces_member_despite_failed_call(execution_method: str) -> None:
+    run = run_text(APPLY, "3:before:failed-call", execution_method=execution_method)
     assert (run.code, run.failures) == (0, ())
     expected = set(map(SPEC.address, (FIRST, SECOND, NEW)))
     assert [set(members) for members in run.judged.end.members.values()] == [expected, expected]

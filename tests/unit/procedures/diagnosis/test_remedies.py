@@ -26,7 +26,7 @@ def parse_suggested_plans(check: Check) -> list[PlanRequest]:
     for verb, node, options in PLAN.findall(check.todo):
         given = dict.fromkeys(("--with", "--gone", "--copy"), "") | dict(re.findall(r"(--[\w-]+) ([\w.-]+)", options))
         gone = tuple(re.findall(r"--gone (\S+)", options))
-        flags = {"accept_stall": "--accept-stall" in options, "mend": "--reconcile" in options}
+        flags = {"accept_stall": "--accept-stall" in options, "reconcile": "--reconcile" in options}
         spare = given["--with"].replace("SPARE", "spare")
         requests.append(PlanRequest("guarded", verb, node.strip() or given["--copy"], spare, gone=gone, **flags))
     return requests

@@ -26,17 +26,17 @@ _DIRECTORY = re.compile(r"(?m)(?:^directory=|; then cd )(/[\w./-]+)")
 
 def retarget(text: str, original: Plan, plan: Plan, view: ClusterView) -> str:
     """Return ``text``, an export of ``original``, with the names that ``plan`` has on the cluster ``view``."""
-    words = dict(_pair_values(original, plan))
-    words |= _match_other_nodes(text, plan, view, words)
+    replacements = dict(_pair_values(original, plan))
+    replacements |= _match_other_nodes(text, plan, view, replacements)
     kicked = _find_server_ids(plan, view)
     for match in _KICKED_SERVER.finditer(text):
         if server_id := kicked.get(f"{(match[1] or match[2]).lower()}b"):
             text = text.replace(match[0], match[0].removesuffix(match[3]) + server_id)
     if directory := _DIRECTORY.search(text):
-        words[directory[1]] = view.directory
+        replacements[directory[1]] = view.directory
     if namespace := _NAMESPACE.search(text):
         text = re.sub(rf"(?m)(^ns=| -n ){re.escape(namespace[1])}(?![\w.-])", rf"\g<1>{view.namespace}", text)
-    return _replace_words(text, {old: new for old, new in words.items() if old != new})
+    return _replace_words(text, {old: new for old, new in replacements.items() if old != new})
 
 
 def _pair_values(original: Plan, plan: Plan) -> Iterator[tuple[str, str]]:
@@ -89,8 +89,8 @@ def _find_server_ids(plan: Plan, view: ClusterView) -> dict[str, str]:
     }
 
 
-def _replace_words(text: str, words: Mapping[str, str]) -> str:
-    if not words:
+def _replace_words(text: str, replacements: Mapping[str, str]) -> str:
+    if not replacements:
         return text
-    pattern = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
-    return re.sub(rf"(?<![\w.-])(?:{pattern})(?![\w-]|\.\w)", lambda match: words[match[0]], text)
+    pattern = "|".join(map(re.escape, sorted(replacements, key=len, reverse=True)))
+    return re.sub(rf"(?<![\w.-])(?:{pattern})(?![\w-]|\.\w)", lambda match: replacements[match[0]], text)
