@@ -90,10 +90,7 @@ def _serialize_copy(copy: DatabaseCopy) -> dict[str, Any]:
 def plan_data(
     plan: Plan, rows: tuple[StepForecast, ...], view: ClusterView, source: str, assumptions: Sequence[str]
 ) -> dict[str, Any]:
-    """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` of each step.
-
-    The ``define`` key is always None, and is kept only because JSON keys are stable.
-    """
+    """Serialize a plan for :func:`harness.procedures.plan.load`, with an informational ``forecast`` of each step."""
     commands, undo = (
         build_step_commands(plan.steps, view),
         [format_standalone(plan, rollback) or Step.undone for rollback in find_rollbacks(plan, view)],
@@ -113,6 +110,6 @@ def plan_data(
         }
         for number, row in enumerate(rows, start=1)
     ]
-    extra_fields = {"source": source, "assumptions": list(assumptions), "define": None, "forecast": forecast}
+    extra_fields = {"source": source, "assumptions": list(assumptions), "forecast": forecast}
     restarts = forecast_switch_restarts(plan.steps, view).restarts
     return {**plan.as_dict(), **extra_fields, "switchRestarts": serialize_restarts(restarts)}
