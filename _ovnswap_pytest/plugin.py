@@ -206,7 +206,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     backend = backend_of(item)
     if backend is None:
         return
-    from harness import kind_session
+    from harness.scenario import kind_session
     from harness.util.hypothesis_settings import adapt_to_clusters
 
     if isinstance(item, pytest.Function):
@@ -303,7 +303,7 @@ def _time_steps(item: pytest.Item) -> Iterator[None]:
     if backend_of(item) not in SLOW_BACKENDS:
         yield
         return
-    from harness import kind_session
+    from harness.scenario import kind_session
 
     timer = step_times.StepTimer(kind_session.get_progress_reporter(item.config))
     try:
@@ -361,8 +361,8 @@ def ovn_backend(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
     """Provide ``ovn(spec, tape=None)``, which creates a cluster on the test's backend. Teardown removes the cluster."""
-    from harness import kind_session
     from harness.lab import Lab
+    from harness.scenario import kind_session
 
     marker = request.node.get_closest_marker("ovn")
     nodes = marker.kwargs.get("nodes") if marker else None
@@ -384,7 +384,7 @@ def ovn(ovn_backend: str, request: pytest.FixtureRequest) -> Iterator[Lab]:
 @pytest.fixture(scope="session")
 def ovn_kind_cluster(request: pytest.FixtureRequest) -> Iterator[Any]:
     """Provide the session's kind cluster as pytest-kind's ``KindCluster``. On kind, ``ovn`` requests this fixture."""
-    from harness import kind_session
+    from harness.scenario import kind_session
 
     with kind_session.provide_cluster(request.config) as cluster:
         yield cluster
@@ -415,7 +415,7 @@ def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     if backend_of(item) == "kind":
-        from harness import kind_session
+        from harness.scenario import kind_session
 
         kind_session.record_installation(item)
     report = yield
@@ -537,10 +537,10 @@ class BackendTally:
         deselected = terminalreporter.config.stash.get(DESELECTED_SUMMARY, "")
         if not (self._shows_summary or deselected):
             return
-        from harness import kind_session
         from harness.report.pytest_summary import summary_line
         from harness.report.scenario_summary import format_summary
         from harness.report.tested_releases import format_releases
+        from harness.scenario import kind_session
 
         for title, lines in format_summary(self._run_log).items():
             terminalreporter.write_sep("-", title)

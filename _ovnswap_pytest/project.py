@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING
 import pytest
 
 if TYPE_CHECKING:
-    from harness.addons.gate.stated_cluster import StatedCluster
     from harness.cluster.spec import ClusterSpec
+    from harness.project.stated_cluster import StatedCluster
 
 _STATEMENTS = pytest.StashKey["dict[Path, tuple[ClusterSpec, float | None]]"]()
 
 
 def _find_statement(config: pytest.Config) -> Path | None:
-    from harness.util.project_file import find_config
+    from harness.project.find import find_config
 
     return find_config(config.rootpath) or find_config(config.invocation_params.dir)
 
 
 def _load(path: Path) -> StatedCluster:
-    from harness.addons.gate.stated_cluster import load_stated_cluster
+    from harness.project.stated_cluster import load_stated_cluster
 
     return load_stated_cluster(path)
 

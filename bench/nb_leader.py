@@ -21,6 +21,7 @@ from harness.errors import OvnswapError
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.planning import order_search, order_steps
+from harness.procedures.planning._order import model
 from harness.runner import Runner
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.scenario import target
@@ -32,18 +33,16 @@ CHANGES = (("replace", 3), ("remove", 3), ("remove", 4), ("replace", 5), ("remov
 class AlwaysListed(order_search.OrderSearch):
     """A search that only starts pods whose NODE_IPS contains every live member of nb."""
 
-    def list_moves(self, state: order_search.ModelState) -> list[order_search.ModelStep]:
+    def list_moves(self, state: model.ModelState) -> list[model.ModelStep]:
         moves = super().list_moves(state)
         everyone = state.nb | self.target_members
         if state.paused and everyone != state.listed and state.nb == state.sb:
             moves.append(
-                self._apply_command(
-                    order_search.ModelCommand(order_search.CommandKind.LIST, everyone), state, listed=everyone
-                )
+                self._apply_command(model.ModelCommand(model.CommandKind.LIST, everyone), state, listed=everyone)
             )
         return [move for move in moves if self._lists_all_members(state, move.state)]
 
-    def _lists_all_members(self, before: order_search.ModelState, after: order_search.ModelState) -> bool:
+    def _lists_all_members(self, before: model.ModelState, after: model.ModelState) -> bool:
         live = self.find_live(after)
         started = (pod for node, pod in enumerate(after.pods) if pod != before.pods[node] and live >> node & 1)
         return not any(live & after.nb & ~pod for pod in started)

@@ -24,9 +24,9 @@ from pathlib import Path
 from unittest import mock
 
 from harness import ClusterSpec, create_cluster
-from harness.addons.lab.kube.requests import RequestHandlers
-from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import Versions
+from harness.emulator.kube.requests import RequestHandlers
+from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor, open_api
 from harness.operations.backups.port_checks import preview_ports, verify_ports

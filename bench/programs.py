@@ -61,8 +61,8 @@ ssh $OLD rm -rf /etc/origin/ovn
 
 def run() -> str:
     """Run the script once, and return the CPU milliseconds of this process and of its children."""
-    from harness.addons.runbooks.execution import script_run
     from harness.cluster.spec import ClusterSpec
+    from harness.runbooks.execution import script_run
 
     ctypes.CDLL(None).prctl(SUBREAPER, 1, 0, 0, 0)
     with tempfile.TemporaryDirectory() as folder:

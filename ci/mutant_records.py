@@ -29,11 +29,11 @@ from pathlib import Path
 from typing import Any
 
 from ci.pinned import FAULTS_OF_0_6, V1_16_2, parse_versions
-from harness.addons.gate.mutation.clusters import MutantCluster
-from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED
-from harness.addons.gate.mutation.scoring import MutationScore
 from harness.cluster import Versions
 from harness.errors import BadInput
+from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED
+from harness.gate.mutation.scoring import MutationScore
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.step_contracts import COMPLETION_ID, PRECONDITION_ID
 

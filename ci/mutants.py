@@ -15,13 +15,13 @@ from pathlib import Path
 
 from ci import mutant_records
 from ci.mutant_records import ALONE, STEP_CODE, WITH_BASELINE, format_score_row, percent
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.corpus_stage import load_corpus
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.mutation import scoring
-from harness.addons.gate.mutation.clusters import mutant_clusters
-from harness.addons.gate.mutation.subjects import is_step_code_mutation
-from harness.addons.gate.subject import Subject, built_in_subjects
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.corpus_stage import load_corpus
+from harness.gate.mutation import scoring
+from harness.gate.mutation.clusters import mutant_clusters
+from harness.gate.mutation.subjects import is_step_code_mutation
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject, built_in_subjects
 from harness.rehearsal.faults.catalogue import FAULTS
 
 ROOT = Path(__file__).parents[1]

@@ -15,10 +15,10 @@ from pathlib import Path
 from ci import judge_page, mutant_records
 from ci.pinned import FAULTS_OF_0_6, parse_versions
 from ci.release_statements import STATEMENTS, update_statement
-from harness.addons.gate.mutation.clusters import mutant_clusters
-from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY
+from harness.gate.mutation.clusters import mutant_clusters
+from harness.gate.subject import built_in_subjects
 from harness.rehearsal.faults.catalogue import FAULTS
 
 ROOT = Path(__file__).parents[1]

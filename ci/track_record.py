@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate.report.track_record import page
+from harness.gate.report.track_record import page
 from harness.rehearsal import corpus
 
 ROOT = Path(__file__).parents[1]

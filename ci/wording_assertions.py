@@ -22,7 +22,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).resolve().parents[1]
 MESSAGE_FILES = (".md", ".txt", ".j2", ".sh", ".js")
 #: These packages imitate the output of kubectl, OVS and the shell.
-IMITATIONS = ("addons/cmdline/", "addons/lab/kube", "addons/lab/nodes/", "addons/lab/shell/")
+IMITATIONS = ("emulator/helm/", "emulator/kube", "emulator/nodes/", "shell/")
 #: Scripts match these phrases, so they never change.
 STABLE_PHRASES = re.compile(r"(?:NOT )?safe to work|[ns]b has no leader")
 COMMAND = re.compile(r"\b(?:ovnswap|kubectl|ovs-appctl|ovn-appctl|ovsdb-tool|ovsdb-client|pip)(?: [\w=./-]+){1,2}")

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from harness import procedures
-    from harness.addons.pasted.reader import Text, read_cluster
     from harness.cluster import ClusterView
     from harness.cluster.client_history import History
     from harness.cluster.faults import Fault, FaultKind
@@ -38,12 +37,14 @@ if TYPE_CHECKING:
     from harness.operations.result import ChangeResult, ResultKind
     from harness.operations.settings import RunSettings
     from harness.operations.stop_control import StopConditions
+    from harness.pasted.reader import read_cluster
+    from harness.pasted.transcript import Text
     from harness.procedures.custom.resumable import resumable
     from harness.procedures.plan import Plan
     from harness.procedures.plan_file import plan_from_text
     from harness.procedures.remedies import diagnose
     from harness.procedures.request import PlanRequest
-    from harness.project import create_cluster, rehearse
+    from harness.project.labs import create_cluster, rehearse
     from harness.rehearsal.campaign import Rehearsal
     from harness.runner import run
     from harness.tape import Tape
@@ -122,16 +123,16 @@ _DEFINING_MODULES = {
     "StepFailed": "harness.errors",
     "StopConditions": "harness.operations.stop_control",
     "Tape": "harness.tape",
-    "Text": "harness.addons.pasted.reader",
+    "Text": "harness.pasted.reader",
     "abort_change": "harness.operations.changes",
     "apply_change": "harness.operations.changes",
     "back_up_cluster": "harness.operations.backup",
     "connect_cluster": "harness.executors.kube:connect",
-    "create_cluster": "harness.project",
+    "create_cluster": "harness.project.labs",
     "diagnose": "harness.procedures.remedies",
     "plan_from_text": "harness.procedures.plan_file",
-    "read_cluster": "harness.addons.pasted.reader",
-    "rehearse": "harness.project",
+    "read_cluster": "harness.pasted.reader",
+    "rehearse": "harness.project.labs",
     "resumable": "harness.procedures.custom.resumable",
     "resume_change": "harness.operations.changes",
     "run": "harness.runner",

@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from harness.cluster import DATABASES
 from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.runs.pod_stops import CheckerAction
-from harness.errors import WaitTimeout as WaitTimeout  # noqa: PLC0414
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,12 +10,12 @@ from collections.abc import Sequence
 
 from hypothesis import strategies as st
 
-from harness import project
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.procedures.request import PlanRequest
+from harness.project import labs
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import FAULTS, NamedFault
 from harness.tape import Tape
@@ -47,7 +47,7 @@ def clusters(
         ClusterSpec,
         members=st.sampled_from(members),
         spares=st.sampled_from(spares),
-        versions=st.sampled_from(releases or (project.with_stated_releases(ClusterSpec()).versions,)),
+        versions=st.sampled_from(releases or (labs.with_stated_releases(ClusterSpec()).versions,)),
         placement=st.sampled_from(("selector", "affinity")),
     )
 

@@ -15,26 +15,22 @@ from harness.cluster.spec import ClusterSpec
 from harness.runner import Pace, Runner
 from harness.scenario import (
     CAREFUL_PACE,
-    HEALTHY_TIMEOUT,
-    NORTHD_TIMEOUT,
     ROLES,
     ClusterFactory,
-    Outcome,
-    ScenarioExecutor,
     assert_end,
     assert_quorum_never_lost,
     cluster,
-    expected_addresses,
     labelled_nodes,
     leader,
     move_leadership_away,
     non_exempt_violations,
     power_off,
-    read_end_state,
     swap,
     target,
-    wait_until_healthy,
 )
+from harness.scenario.outcome import Outcome, expected_addresses, read_end_state
+from harness.scenario.session import ScenarioExecutor
+from harness.scenario.waits import HEALTHY_TIMEOUT, NORTHD_TIMEOUT, wait_until_healthy
 
 __all__ = [
     "CAREFUL_PACE",

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate.report.track_record import COMMAND, page
-from harness.addons.model_checker.checker import GATED, OVSDB, Violation, explore
-from harness.addons.model_checker.model import Bounds, Property
 from harness.errors import BadInput
+from harness.gate.report.track_record import COMMAND, page
+from harness.model_checker.checker import GATED, OVSDB, Violation, explore
+from harness.model_checker.model import Bounds, Property
 from harness.rehearsal import corpus, single_run
 
 HERE = Path(__file__).parent

@@ -13,14 +13,15 @@ import pytest
 from hypothesis import given, note
 from hypothesis import strategies as st
 
-from harness import ClusterSpec, ClusterView, Fault, FaultKind, Plan, Tape, scenario, strategies
+from harness import ClusterSpec, ClusterView, Fault, FaultKind, Plan, Tape, strategies
 from harness.cluster.faults import FaultPlan, TimedFault
-from harness.executor import WaitTimeout
+from harness.errors import WaitTimeout
 from harness.invariants import RAFT, SAFETY, violations
 from harness.lab import Lab
 from harness.procedures import documented
 from harness.runner import Pace
 from harness.runner.session import MonitoredExecutor, end_state
+from harness.scenario import waits
 
 pytestmark = pytest.mark.ovn(backends=["sim"])
 
@@ -60,9 +61,9 @@ def check_data_safety(
         note(f"{attempt.outcome}: {attempt.reason}")
         cluster.sleep(max([0.0, *(event.after for event in events)]))
         with suppress(WaitTimeout):  # A run that stopped halfway can leave the cluster unhealthy.
-            scenario.wait_until_healthy(cluster)
+            waits.wait_until_healthy(cluster)
         history = client.stop()
-        cluster.sleep(scenario.REPLICATION_DELAY)
+        cluster.sleep(waits.REPLICATION_DELAY)
 
         session.view()
         raft_properties = {prop.id for prop in RAFT}

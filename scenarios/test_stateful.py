@@ -18,8 +18,8 @@ from harness import strategies
 from harness.cluster import health
 from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind
-from harness.errors import BadInput, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import BadInput, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.invariants import SAFETY, EndState, OneClusterId, violations
 from harness.lab import Lab
 from harness.procedures.request import PlanRequest, build_plan

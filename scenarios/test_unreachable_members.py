@@ -6,11 +6,12 @@ from harness import scenario
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.procedures import diagnosis
+from harness.scenario import waits
 from scenarios import support
 
 pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
 
-TIMEOUT = scenario.HEALTHY_TIMEOUT
+TIMEOUT = waits.HEALTHY_TIMEOUT
 
 
 def count_writes(client):

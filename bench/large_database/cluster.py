@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from unittest import mock
 
-from harness.addons.lab.nodes.containers import Containers
-from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import Database, Versions
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.nodes.containers import Containers
+from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.executors.ovsdb import executor, machine, ovn_central
 
 _READS_DATABASE = re.compile(

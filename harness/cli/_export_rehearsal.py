@@ -5,18 +5,19 @@ from __future__ import annotations
 from contextlib import closing
 from dataclasses import replace
 
-from harness.addons.gate.subject import translate_plan
-from harness.addons.runbooks.execution.exports.operators import UnsupportedExport
-from harness.addons.runbooks.execution.exports.text import ExportedText
-from harness.addons.runbooks.reader import read_saved_plan
 from harness.cli.inputs.runbooks import SelectedRunbook
 from harness.cli.output import print_message
+from harness.gate.subject import translate_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.campaign import BaselineFailed
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.replay import replay_case
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
+from harness.runbooks.execution.exports.operators import UnsupportedExport
+from harness.runbooks.execution.exports.text import ExportedText
+from harness.runbooks.reader import read_saved_plan
 
 
 def add_export(case: Case, selected: SelectedRunbook, backend: str) -> Case:

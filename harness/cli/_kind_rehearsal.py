@@ -32,7 +32,7 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
 from harness.rehearsal.old_files import OLD_FILES
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.report import json_data
 from harness.report.rehearsal_parts import comparison as comparison_report
 from harness.report.wording import format_count

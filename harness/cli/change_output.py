@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from harness.cli.inputs.files import TextFiles
 from harness.cli.options.run import RunOptions
 from harness.cli.output import ReaderGone, can_redraw, print_message, progress_console, write, write_with_fallback
 from harness.cli.suggestions import add_cluster_arguments
@@ -27,6 +26,7 @@ from harness.report.run_live import LiveReporter, PlainReporter, Reporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
 from harness.report.text import format_checklist
 from harness.util.quoting import word
+from harness.util.text_files import TextFiles
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

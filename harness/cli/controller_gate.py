@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.addons.controllers import campaign
-from harness.addons.controllers.single_run import Controller
-from harness.addons.gate.program_result import ControllerReport
 from harness.cli.output import make_directory, print_message, write_atomically
+from harness.gate.controllers import campaign
+from harness.gate.controllers.single_run import Controller
+from harness.gate.program_result import ControllerReport
 from harness.report.uncopied_problems import format_uncopied, serialize_uncopied
 
 

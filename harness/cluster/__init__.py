@@ -1,7 +1,7 @@
 """Immutable descriptions of a cluster, and pure functions that evaluate them.
 
 Nothing here queries or changes a cluster. A :class:`ClusterView` comes from an executor or from
-:mod:`harness.addons.pasted`, and :mod:`harness.procedures` turns it into findings and plans.
+:mod:`harness.pasted`, and :mod:`harness.procedures` turns it into findings and plans.
 
 Start with ``view.py``, whose types this package exports. ``health.py`` decides whether a database is healthy,
 ``forecast.py`` predicts how each step affects quorum, and ``spec.py`` describes a lab to create.

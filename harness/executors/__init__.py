@@ -37,7 +37,7 @@ def unavailable_reason(backend: str) -> str | None:
     if backend == "sim":
         return None
     if backend == "ovsdb":
-        from harness.executors.ovsdb.executor import describe_missing
+        from harness.executors.ovsdb.requirements import describe_missing
 
         return describe_missing()
     if backend == "kube":

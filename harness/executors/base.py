@@ -33,8 +33,8 @@ from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
 from harness.cluster.runs.commands import CommandRunner
 from harness.cluster.runs.pod_stops import CheckerAction, PodStop
 from harness.cluster.template_changes import mark_pods_behind
-from harness.errors import Inconclusive, StepFailed
-from harness.executor import Reply, Timing, WaitTimeout
+from harness.errors import Inconclusive, StepFailed, WaitTimeout
+from harness.executor import Reply, Timing
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Backend, Object, ObjectApi
 
 

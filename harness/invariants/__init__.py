@@ -9,18 +9,14 @@ Start with ``base.py``, which lists the events that a property can observe, then
 
 from collections.abc import Iterable
 
+from harness.invariants._procedure.deletions import FilesAfterRemoval
+from harness.invariants._procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
+from harness.invariants._procedure.quorum import QuorumMargin
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
 from harness.invariants.liveness import LIVENESS_PROPERTIES, Converged, MembershipChangesFinish
 from harness.invariants.monitor import Monitor
-from harness.invariants.procedure import (
-    PROCEDURE_PROPERTIES,
-    AddressAgreement,
-    FilesAfterRemoval,
-    QuorumMargin,
-    RolloutRestored,
-    SameMembers,
-)
+from harness.invariants.procedure import PROCEDURE_PROPERTIES
 from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite, OneClusterId
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import VALIDITY_PROPERTIES

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from harness.cluster import ClusterView, Database
-from harness.executor import MUTATING_METHODS as MUTATING_METHODS  # noqa: PLC0414
 
 STOP_SERVERS = "stop_servers"
 """The action that stops the servers on a node without deleting their pod, such as a reboot. Only programs have it."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from harness.invariants import CATALOGUE
-from harness.invariants.base import Damage as Damage  # noqa: PLC0414
-from harness.invariants.base import Reason, find_violation
+from harness.invariants.base import Damage, Reason, find_violation
 
 _DAMAGE_BY_ID = {invariant.id: invariant.damage for invariant in CATALOGUE}
 

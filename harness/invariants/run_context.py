@@ -9,8 +9,7 @@ from dataclasses import dataclass, field
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, health
 from harness.cluster.database_copy import find_stopped_cluster
 from harness.cluster.event_tags import Event
-from harness.invariants.fault_history import FAULT_GRACE_SECONDS as FAULT_GRACE_SECONDS  # noqa: PLC0414
-from harness.invariants.fault_history import FaultHistory
+from harness.invariants.fault_history import FAULT_GRACE_SECONDS, FaultHistory
 from harness.invariants.ghost_state import RaftHistory
 from harness.invariants.outages import OutageLog
 

@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from harness.cluster import Database
 from harness.cluster.runs.symptom import WRITE_STALL, Symptom
+from harness.invariants._procedure.quorum import WorstMargin
 from harness.invariants.base import Violation
 from harness.invariants.liveness import Terminates
-from harness.invariants.procedure import WorstMargin
 from harness.util.durations import format_clock
 
 

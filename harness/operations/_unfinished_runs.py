@@ -13,6 +13,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, r
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.reversible import MEMBERSHIP_VERBS, can_roll_back
 from harness.cluster.run_record import KICKED, PREPARED, RunRecord
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.errors import NothingToDo, OvnswapError
@@ -22,7 +23,7 @@ from harness.operations.custom.step_records import find_author
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.request import PlanRequest, build_reference_plan
-from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
+from harness.runner.runner import procedure_option
 
 
 class RunState(Enum):

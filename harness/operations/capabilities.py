@@ -18,8 +18,8 @@ from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import Refused, StepFailed
 from harness.procedures import steps
 from harness.procedures.plan import Plan
+from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps.documented import CheckDirectory, RemoveDirectory
-from harness.procedures.steps.nodes import is_node_ready
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

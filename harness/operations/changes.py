@@ -17,10 +17,10 @@ from harness.cluster.client_ports.problems import find_port_problems
 from harness.cluster.database_copy import with_backups
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
-from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
-from harness.executor import Executor, WaitTimeout
+from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
+from harness.executor import Executor
 from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node
-from harness.operations._unfinished_runs import update_record
+from harness.operations._unfinished_runs import resume_advice, update_record
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
 from harness.operations.backups.rebuild_progress import REBUILD_VERBS
 from harness.operations.callbacks import Callbacks
@@ -33,7 +33,6 @@ from harness.operations.history import (
     find_run_to_resume,
     last_unfinished_run,
     read_run_record,
-    resume_advice,
     rollback_request,
     with_recorded_address,
 )

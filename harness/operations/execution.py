@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
 from harness.cluster.client_history import Client
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
@@ -27,7 +28,6 @@ from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
 from harness.runner.final_write import await_service
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
-from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import MonitoredExecutor
 from harness.runner.unplanned_stops import StopDetector
 

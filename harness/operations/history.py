@@ -16,14 +16,13 @@ from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.missing_files import find_members_without_file, with_missing_files
 from harness.cluster.preflight import Advice
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS, can_roll_back
 from harness.cluster.run_record import ABORTED, DONE, NO_EFFECT, RUNNING, STOPPED, RunRecord
 from harness.errors import BadInput, NeedsAccess, NothingToDo, OvnswapError, PlanStale
 from harness.operations import connection
 from harness.operations._deleted_nodes import find_deleted_old_node, with_inferred_address
-from harness.operations._logs.evidence import LOG_LINES as LOG_LINES  # noqa: PLC0414
 from harness.operations._logs.evidence import add_evidence, find_started_unready_pods
 from harness.operations._unfinished_runs import RunState, classify_run, classify_without_plan, update_record
-from harness.operations._unfinished_runs import resume_advice as resume_advice  # noqa: PLC0414
 from harness.operations.custom.step_records import find_author
 from harness.procedures.advice.bootstrap import compact_before_start
 from harness.procedures.advice.remedy import Remedy, describe_impasse
@@ -32,7 +31,7 @@ from harness.procedures.remedies import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.report.status import IncompleteChange
 from harness.runner import journal
-from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back, procedure_option
+from harness.runner.runner import procedure_option
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, word
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.cluster import ClusterView
+from harness.cluster.database_copy import FileInspector
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
 from harness.operations.backups.restore_during_change import check_unfinished_change
 from harness.operations.custom.start_checks import add_start_checks
@@ -14,7 +15,7 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import check_not_stale
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.remedies import build_plan_with_remedies
-from harness.procedures.request import FileInspector, PlanRequest, build_reference_plan
+from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.rehearsal import receipt
 from harness.runner import Pace
 from harness.runner.runner import procedure_option

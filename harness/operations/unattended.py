@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from harness.cluster import run_record
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS, can_roll_back
 from harness.cluster.run_record import DONE, RunRecord
 from harness.errors import BadInput, ExitCode, Interrupted, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.operations.apply import SETTLE_TIMEOUT, LockedCluster, lock_cluster
@@ -23,7 +24,6 @@ from harness.operations.result import ChangeResult, ResultKind
 from harness.operations.settings import RunSettings
 from harness.procedures.request import PlanRequest
 from harness.report.run_outcome import RunOutcome
-from harness.runner.runner import MEMBERSHIP_VERBS, can_roll_back
 
 
 def apply_unattended(

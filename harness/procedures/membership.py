@@ -44,7 +44,6 @@ from harness.procedures.planning.change.notes import (
     explain_order,
     warn_about_small_cluster,
 )
-from harness.procedures.planning.client_updates import BATCH_DIVISOR as BATCH_DIVISOR  # noqa: PLC0414
 from harness.procedures.planning.client_updates import schedule_updates
 from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order

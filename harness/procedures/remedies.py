@@ -10,20 +10,15 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from harness.cluster import ClusterView, NodeFiles
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import REFUSED, Advice, Check, FileComparison, OutputRequest
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import Refused
 from harness.procedures import diagnosis
 from harness.procedures.advice import remaining_change
 from harness.procedures.advice.bootstrap import compact_before_start
-from harness.procedures.advice.candidates import (
-    SPARE,
-    CandidatePlans,
-    find_affected_nodes,
-    find_spare_nodes,
-)
-from harness.procedures.advice.direct_fixes import RECONCILE_ADVICE, DirectFixes
-from harness.procedures.advice.plan_advice import CHECKS_WITHOUT_REMEDY, NAMED_PLAN_DESCRIPTIONS, PLAN_DESCRIPTIONS
+from harness.procedures.advice.candidates import CandidatePlans, find_affected_nodes
+from harness.procedures.advice.direct_fixes import DirectFixes
 from harness.procedures.advice.remedy import Remedy, describe_impasse, request_output
 from harness.procedures.advice.returning_members import pause_before_start
 from harness.procedures.advice.search import RemedySearch
@@ -34,21 +29,7 @@ from harness.procedures.diagnosis.failing_pods import explain_failure
 from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart, find_voter_without_kubelet
 from harness.procedures.diagnosis.reverted_advice import advise_on_reverted_change
 from harness.procedures.plan import Plan
-from harness.procedures.request import FileInspector, PlanRequest, build_plan
-
-__all__ = [
-    "CHECKS_WITHOUT_REMEDY",
-    "NAMED_PLAN_DESCRIPTIONS",
-    "PLAN_DESCRIPTIONS",
-    "RECONCILE_ADVICE",
-    "SPARE",
-    "WAIT_ADVICE",
-    "RemedyFinder",
-    "build_plan_with_remedies",
-    "diagnose",
-    "find_spare_nodes",
-    "needs_remedy",
-]
+from harness.procedures.request import PlanRequest, build_plan
 
 WAIT_ADVICE = "wait a minute, then check again"
 

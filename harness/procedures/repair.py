@@ -35,6 +35,8 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.planning.controller_restart import add_controller_restart
 from harness.procedures.planning.validation import MENDED, check_quorum_forecast
+from harness.procedures.rules.queries import find_healthy_server, find_stale_entries
+from harness.procedures.rules.repair_healthy import check_other_members, check_removal_keeps_quorum
 from harness.procedures.steps import (
     AwaitInOrder,
     AwaitReturn,
@@ -56,12 +58,6 @@ from harness.procedures.steps import (
     Unlabel,
 )
 from harness.procedures.steps.clients import may_have_monitor
-from harness.procedures.steps.repair import (
-    check_other_members,
-    check_removal_keeps_quorum,
-    find_healthy_server,
-    find_stale_entries,
-)
 from harness.util.phrases import join_names
 
 

@@ -9,8 +9,7 @@ from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Database
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster.database_copy import FileInspector as FileInspector  # noqa: PLC0414
-from harness.cluster.database_copy import inspect_nodes
+from harness.cluster.database_copy import FileInspector, inspect_nodes
 from harness.cluster.ovs_restart.deferred_lists import DEFER_OPTION
 from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import PlanVerb, ProcedureName

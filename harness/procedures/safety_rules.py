@@ -37,8 +37,7 @@ from harness.procedures.rules import (
     scale_in_surplus,
     servers_stopped,
 )
-from harness.procedures.rules.base import NotEnforced as NotEnforced  # noqa: PLC0414
-from harness.procedures.rules.base import Precondition
+from harness.procedures.rules.base import NotEnforced, Precondition
 from harness.procedures.steps import Step
 
 
@@ -114,7 +113,7 @@ SAME_CLUSTER = SafetyRule(
     commands="Start with a check that pins the kubeconfig context and verifies the cluster.",
     code=(
         "harness.procedures.planning.fingerprint:ClusterFingerprint",
-        "harness.report.exports.cluster_identity:ClusterIdentity",
+        "harness.export.cluster_identity:ClusterIdentity",
         "plan.sh:pin_cluster",
     ),
 )
@@ -182,7 +181,7 @@ LEADERS_LISTED = SafetyRule(
     "could then cost quorum.",
     code=(
         "harness.runner.start_guard:StartGuard",
-        "harness.report.exports.guarded_commands:move_leader_off",
+        "harness.export.guarded_commands:move_leader_off",
         "plan.sh:list_leaders",
     ),
 )
@@ -199,7 +198,7 @@ KICKS_TOGETHER = SafetyRule(
     commands="Wait only for the leader of nb, and for a majority of sb.",
     code=(
         "harness.procedures.rules.kick_quorum:find_ignored_hosts",
-        "harness.report.exports.check_commands:is_removed_by_leader",
+        "harness.export.check_commands:is_removed_by_leader",
         "plan.sh:kick",
     ),
 )

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from harness.rehearsal import single_run
 from harness.rehearsal.determinism import DeterminismCheck, NondeterministicRun
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import failure_key
+from harness.rehearsal.verdict import Verdict
 
 
 class Confirmations:

@@ -9,7 +9,8 @@ from typing import cast
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor, LabExecutor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Executor, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.mutations import apply_mutation
 from harness.procedures.plan import Plan

@@ -24,6 +24,7 @@ from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
+from harness.rehearsal import verdict as rehearsal_verdict
 from harness.rehearsal._confirmation import Confirmations
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
@@ -462,7 +463,7 @@ def _check_baseline(case: Case) -> None:
     refuses would pass the whole rehearsal.
     """
     summary = single_run.run(case)
-    if summary.verdict is not single_run.Verdict.DONE:
+    if summary.verdict is not rehearsal_verdict.Verdict.DONE:
         seen = f"{case.request.procedure} failed without any injected fault, so no faults were tried"
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
 

@@ -10,7 +10,8 @@ from harness.invariants.base import (
 )
 from harness.invariants.damage import rate_damage
 from harness.rehearsal.case import Case
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
 
 WORST_FIRST = (Verdict.UNSAFE, Verdict.STUCK, Verdict.LAID, Verdict.REFUSED, Verdict.DONE, Verdict.VOID)
 """The verdicts by severity. ``VOID`` is last, so that a run that tested nothing never hides a result."""

@@ -70,8 +70,9 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.old_files import faulty_nodes
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import classify_problem, normalize_reason, violated_invariants
+from harness.rehearsal.verdict import Verdict
 
 READ_ONLY_PLAN = _control_cases.READ_ONLY_PLAN
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))

@@ -9,8 +9,7 @@ from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
-from harness.errors import BadInput, Interrupted, OvnswapError
-from harness.executor import WaitTimeout
+from harness.errors import BadInput, Interrupted, OvnswapError, WaitTimeout
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated, RollNextPod, SetEnv, Step
 from harness.procedures.switch_forecast import SwitchForecast, forecast_switch_restarts

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from enum import Enum
 
-from harness.invariants.base import find_invariant_id
-from harness.invariants.damage import Damage, rate_damage
+from harness.invariants.base import Damage, find_invariant_id
+from harness.invariants.damage import rate_damage
 from harness.rehearsal.single_run import RunSummary
 
 _SINGLE_CLUSTER_PROPERTY = "S15"

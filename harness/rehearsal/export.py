@@ -1,6 +1,6 @@
 """The interface through which a rehearsal executes the text of an exported plan instead of the plan's steps.
 
-The implementation needs the lab's shell, so it is in :mod:`harness.addons.runbooks.execution`.
+The implementation needs the lab's shell, so it is in :mod:`harness.runbooks.execution`.
 """
 
 from __future__ import annotations

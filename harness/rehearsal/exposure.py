@@ -19,7 +19,8 @@ from harness.rehearsal.case import Case, Position
 from harness.rehearsal.faults.context import LEADER, MEMBER
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search.tolerance_log import Period, ToleranceLog
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
 from harness.runner import Pace, Progress, Runner
 
 

@@ -17,7 +17,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from threading import Thread
 
-from harness.executor import WaitTimeout
+from harness.errors import WaitTimeout
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.injection import DuePredicate
 from harness.rehearsal.lab_setup import open_lab

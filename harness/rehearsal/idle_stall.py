@@ -10,7 +10,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import READ_ONLY_PLAN, idle_cluster_case
 from harness.rehearsal.faults import catalogue
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worst_stalls import Stall
 
 PERMANENT_FAULT_SECONDS = 180.0

@@ -9,7 +9,8 @@ from harness import executors
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label

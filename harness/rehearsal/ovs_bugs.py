@@ -12,8 +12,9 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.diagnosis.conditions.installation import OVS_BUGS, is_affected
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import violated_invariants
+from harness.rehearsal.verdict import Verdict
 from harness.runner.explain.known_issues import (
     EXPLAIN_COMMAND,
     LEFT_TOO_EARLY,

@@ -15,8 +15,8 @@ from harness.procedures.plan import Plan
 from harness.rehearsal.case import Case
 from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.faults.catalogue import FAULTS
-from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
+from harness.rehearsal.verdict import Verdict
 
 RECEIPT_KIND = "RehearsalReceipt"
 FORMAT_VERSION = 3

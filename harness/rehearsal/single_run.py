@@ -22,10 +22,11 @@ from harness.cluster.forecast import Standing
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import Recording
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.symptom import HealthProblem
-from harness.errors import BadInput, Interrupted, NothingToDo, Refused
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import BadInput, Interrupted, NothingToDo, Refused, WaitTimeout
+from harness.executor import LabExecutor
 from harness.invariants import Violation
 from harness.invariants.base import (
     Reason,
@@ -59,7 +60,6 @@ from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
 from harness.runner.final_write import await_service, await_write
 from harness.runner.recorder import RunRecorder
-from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape
 

@@ -20,8 +20,9 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.cell_results import CellResults, RunResult
 from harness.rehearsal.exempt_damage import ExemptDamage, classify_damage
 from harness.rehearsal.exposure import FailureCost
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worst_stalls import Stall, WorstStalls, select_worse
 
 FaultStepCombination = tuple[int, str]

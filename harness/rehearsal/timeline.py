@@ -8,7 +8,7 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.event_tags import Event, EventKind, StepReference
 from harness.cluster.recording import MarkKind
 from harness.cluster.runs.actual_state import with_lab_reports
-from harness.invariants.procedure import WorstMargin
+from harness.invariants._procedure.quorum import WorstMargin
 from harness.runner import Progress
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import Observer

@@ -12,9 +12,10 @@ from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.runs.symptom import QUOTED_ERROR, HealthProblem, Symptom
-from harness.errors import BadInput, NothingToDo
-from harness.executor import Capability, LabExecutor, WaitTimeout
+from harness.errors import BadInput, NothingToDo, WaitTimeout
+from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
 from harness.invariants.base import (
     Reason,
@@ -30,7 +31,6 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.old_files import faulty_nodes
 from harness.runner.evaluation import NO_STALL_LIMIT, Evaluation, StallLimit, evaluate_run
-from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.runner.session import Observer, check_files, end_state, last_copies
 
 CONVERGENCE_TIMEOUT = 600.0

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import Interference
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.verdict import Verdict
 
 
 @dataclass(frozen=True, slots=True)

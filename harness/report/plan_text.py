@@ -24,7 +24,6 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
-from harness.report.exports.cluster_identity import ClusterIdentity
 from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
@@ -73,24 +72,22 @@ def plan_lines(
     next_commands: Sequence[str] = (),
     *,
     details: bool = False,
-    identity: ClusterIdentity | None = None,
+    cluster_check: Sequence[StyledLine] = (),
 ) -> list[StyledLine]:
     """Format the header, the steps grouped by phase, and the digest.
 
     For a refused plan, return only the header unless ``details`` is set. ``commands`` are printed below their steps.
     ``lab`` names the lab that the plan is for, if any, and ``next_commands`` lists the commands to run next.
-    If ``identity`` is given, the check for that cluster precedes the steps.
+    ``cluster_check`` verifies that the commands reach the plan's cluster. It precedes the steps.
     """
     lines = header_lines(plan, rows, durations, lab, next_commands, details=details)
     if plan.refusals and not details:
         return lines
-    if identity is not None:
+    if cluster_check:
         if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
             lines += [StyledLine(""), StyledLine("NOT ENFORCED BY THESE COMMANDS", "phase")]
             lines += [StyledLine(line) for text in unenforced for line in wrap_text(text, "- ", "  ")]
-        lines += [StyledLine(""), StyledLine("VERIFY THE CLUSTER", "phase")]
-        lines += [StyledLine(line) for text in identity.describe_check() for line in wrap_text(text)]
-        lines += [StyledLine(INDENT + line, "command") for line in identity.format_check()]
+        lines += [StyledLine(""), StyledLine("VERIFY THE CLUSTER", "phase"), *cluster_check]
     lines += [
         StyledLine(""),
         *_step_table(rows, durations, commands, as_is=plan.procedure == ProcedureName.DOCUMENTED),

@@ -8,8 +8,8 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
+from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal_text import VERDICT_NAMES, describe_coverage, format_worst_metrics
 
 WIDTH = 40

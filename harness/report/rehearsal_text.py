@@ -15,7 +15,8 @@ from typing import Any
 from harness.cluster.event_tags import IMPACT_EVENTS, Event, EventKind
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.invariants.damage import Damage, rate_damage
+from harness.invariants.base import Damage
+from harness.invariants.damage import rate_damage
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import MAX_TRACED_FAILURES, Rehearsal, RehearsalCases, RehearsalRequest, ReplayArguments
 from harness.rehearsal.case import Case
@@ -26,8 +27,9 @@ from harness.rehearsal.receipt import (
     determinism_data,
     worst_metrics_data,
 )
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
+from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal_parts.brief import (
     WIDTH,
     Remark,

@@ -6,8 +6,8 @@ from contextlib import suppress
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
-from harness.errors import StepFailed
-from harness.executor import Executor, WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
+from harness.executor import Executor
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.transfer import request_transfer
 from harness.procedures.steps.warnings import report_warning

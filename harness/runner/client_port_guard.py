@@ -6,9 +6,9 @@ from harness.cluster import ClusterView
 from harness.executor import Executor
 from harness.procedures.plan import Plan
 from harness.procedures.rules import client_ports
+from harness.procedures.rules.base import Problem
 from harness.procedures.rules.queries import is_running_member
 from harness.procedures.steps import AwaitVoter, ConfirmEnd, Remove, RollNextPod, Step
-from harness.procedures.steps.base import Problem
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 
 

@@ -14,8 +14,7 @@ from contextlib import suppress
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.election_timer import next_timer_ms, saved_timer_ms, suggested_timer_ms
-from harness.errors import Inconclusive, OvnswapError
-from harness.executor import WaitTimeout
+from harness.errors import Inconclusive, OvnswapError, WaitTimeout
 from harness.runner.executor_wrapper import ExecutorWrapper
 
 CHANGE_TIMEOUT = 60.0

@@ -13,9 +13,10 @@ from harness.cluster.client_ports.problems import describe_unchecked_ports
 from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.preflight import Check
 from harness.cluster.runs.symptom import HealthProblem
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor, NoLostWrite, Violation, violations
-from harness.invariants.procedure import AddressAgreement, RolloutRestored, SameMembers
+from harness.invariants._procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitVoter

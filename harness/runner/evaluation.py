@@ -14,8 +14,8 @@ from harness.cluster import DATABASES, Database
 from harness.cluster.client_history import WRITE_INTERVAL, History
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Grade, Violation
+from harness.invariants._procedure.quorum import WorstMargin
 from harness.invariants.liveness import MAX_STALL_SECONDS
-from harness.invariants.procedure import WorstMargin
 from harness.invariants.write_outage import WriteOutage
 from harness.runner.session import Observer
 

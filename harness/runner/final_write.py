@@ -8,7 +8,8 @@ from contextlib import suppress
 from harness.cluster import DATABASES, ClusterView
 from harness.cluster.client_history import Client
 from harness.cluster.timeouts import extend_timeout
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import LabExecutor
 from harness.invariants.liveness import WRITE_RECOVERY_SECONDS
 from harness.invariants.workloads import list_unready_workloads
 from harness.runner.write_probe import WriteProbe

@@ -17,20 +17,18 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollo
 from harness.cluster.backups.installed_cluster import InstalledCluster
 from harness.cluster.preflight import Advice
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES as KICK_ACCEPTED_PREFIXES  # noqa: PLC0414
-from harness.cluster.reversible import MEMBERSHIP_VERBS as MEMBERSHIP_VERBS  # noqa: PLC0414
-from harness.cluster.reversible import can_roll_back as can_roll_back  # noqa: PLC0414
+from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
+from harness.cluster.reversible import MEMBERSHIP_VERBS, can_roll_back
 from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_member
-from harness.cluster.timeouts import LOAD_SECONDS_PER_BYTE as LOAD_SECONDS_PER_BYTE  # noqa: PLC0414
 from harness.cluster.timeouts import extend_timeout
-from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
+from harness.executor import Executor, Reply
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
 from harness.procedures.remedies import RemedyFinder
+from harness.procedures.rules.base import Problem
 from harness.procedures.safe_points import find_list_hazard
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
-from harness.procedures.steps.base import Problem
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
 from harness.procedures.steps.rollout import pause_rollout

@@ -9,10 +9,11 @@ from typing import Any, TypeVar, cast
 
 from harness.cluster import ClusterView, Database, nb_leader
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
-from harness.executor import Executor, LabExecutor, WaitTimeout
-from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, request_transfer
+from harness.errors import WaitTimeout
+from harness.executor import Executor, LabExecutor
+from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
 from harness.procedures.steps.northd_handover import can_postpone_nb_transfer, follow_leaders
-from harness.procedures.steps.transfer import can_transfer
+from harness.procedures.steps.transfer import can_transfer, request_transfer
 from harness.runner._split_leaders import end_stall
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.guard_transfers import mark_transfer

@@ -18,11 +18,11 @@ from hypothesis import find, settings
 import harness
 from ci.pinned import V1_13_OVS_3_1
 from harness import strategies
-from harness.addons.gate.config import Statement
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.project.config import Statement
 from tests.support.cli import PAGE, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.lab.session import needs_kubectl

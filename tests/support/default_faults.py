@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from harness.addons.gate import script_campaign, script_stages
+from harness.gate import script_campaign, script_stages
 from harness.rehearsal.faults.catalogue import FAULTS
 
 

@@ -23,7 +23,8 @@ from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.file_check import with_file_damage
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
-from harness.cluster.logs.lines import Message, Severity, Subject, parse_log_line
+from harness.cluster.logs.lines import Message, Subject, parse_log_line
+from harness.cluster.logs.severity import Severity
 from harness.cluster.run_record import DONE, RunRecord
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.status_precedence import RESTARTED_EMPTY

@@ -6,21 +6,17 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.cluster_matrix import (
-    NEW,
-    VERSION_PROFILES,
-    ClusterVariant,
-)
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.subject import Subject, subjects_from_file
-from harness.addons.runbooks import lint, reader
-from harness.addons.runbooks.lint import LintFinding
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
+from harness.export.markdown import render_runbook
+from harness.gate.cluster_matrix import NEW, VERSION_PROFILES, ClusterVariant
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject, subjects_from_file
 from harness.procedures import guarded
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report.plan_markdown import render_runbook
+from harness.runbooks import lint, reader
+from harness.runbooks.lint import LintFinding
 
 OLD_NODE = "kube-ovn-control-plane3"
 SINGLE_RUN = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1])

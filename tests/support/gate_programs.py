@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.lab.sandbox import bubblewrap
+from harness.emulator.sandbox import bubblewrap
 
 SANDBOX_PROBLEM = bubblewrap.unavailable_reason()
 in_a_sandbox = pytest.mark.skipif(bool(SANDBOX_PROBLEM), reason=f"the sandbox is unavailable: {SANDBOX_PROBLEM}")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 
 from harness.cluster import ClusterView
+from harness.export.commands import step_command_lines
 from harness.procedures.plan import Plan
-from harness.report.plan_commands import step_command_lines
 from tests.support.paths import TRANSCRIPTS_DIR
 
 REWRITE = os.environ.get("OVN_REWRITE") == "1"

@@ -17,17 +17,19 @@ from pathlib import Path
 import pytest
 
 from harness import scenario
-from harness.addons.lab import practice, workspace
-from harness.addons.lab.server.app import ApiServer
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, run_record
 from harness.cluster.addresses import host_of
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.emulator import workspace
+from harness.emulator.nodes import backends
+from harness.emulator.server.app import ApiServer
 from harness.errors import ExitCode
 from harness.executor import LabExecutor
 from harness.executors.kube import executor, node_directory
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import nodes
+from harness.scenario import waits
 from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import Lab
@@ -118,7 +120,7 @@ def serve_site(cluster: LabExecutor, folder: Path, patch: pytest.MonkeyPatch) ->
     patch.setattr(node_directory, "RETRY_DELAY", 0.2)
     patch.setattr(nodes, "PROPAGATION_DELAY", 0.2)
     speed = 1 / cluster.spec.time_scale
-    practice.prepare(cluster)
+    backends.prepare(cluster)
     with closing(ApiServer(cluster, speed)) as server, workspace.state_directory(server) as state:
         variables = workspace.build_environment(state, speed, {"PATH": os.environ["PATH"], "HOME": str(folder)})
         lab = Lab(cluster, server, state, variables)
@@ -159,7 +161,7 @@ def make_leader(cluster: LabExecutor, database: Database, node: str) -> None:
         assert cluster.inject(Fault(FaultKind.PAUSE, (leader,)))
         scenario.leader(cluster, database)
         assert cluster.inject(Fault(FaultKind.RESUME, (leader,)))
-        scenario.wait_until_healthy(cluster)
+        waits.wait_until_healthy(cluster)
     raise AssertionError(f"{node} did not become the leader of {database}")
 
 

@@ -7,7 +7,7 @@ import uuid
 from fake_raft import Disk
 from fake_raft.disk import CommitRecord, EntryRecord, Header, LeaderRecord, NoteRecord, Record, TermRecord
 from fake_raft.messages import Entry
-from harness.addons.lab.shell.filesystem import as_bytes
+from harness.shell.filesystem import as_bytes
 
 _SERVER, _CLUSTER = (str(uuid.UUID(int=(number << 112) + 1)) for number in (0xA, 0xD))
 _ADDRESS = "tcp:10.0.0.1:6643"

@@ -6,9 +6,9 @@ import re
 
 from tests.support.paths import ROOT
 
-DETAILS = ROOT / "harness" / "report" / "details.md"
-FINDINGS = ROOT / "harness" / "procedures" / "diagnosis" / "explanations.md"
-LINT_RULES = ROOT / "harness" / "addons" / "runbooks" / "lint" / "rules.md"
+DETAILS = ROOT / "harness" / "manual" / "topics.md"
+FINDINGS = ROOT / "harness" / "manual" / "findings.md"
+LINT_RULES = ROOT / "harness" / "manual" / "lint-rules.md"
 
 
 def remove_code_blocks(text: str) -> str:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.addons.runbooks.command_table import ParsedLine
-from harness.addons.runbooks.formats.source_file import Heading, SourceCommand
-from harness.addons.runbooks.tracer import TraceInput, trace_commands
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan
+from harness.runbooks.command_table import ParsedLine
+from harness.runbooks.formats.source_file import Heading, SourceCommand
+from harness.runbooks.tracer import TraceInput, trace_commands
 from tests.support.views import healthy
 
 A, B, C, D = ("kube-ovn-control-plane", *(f"kube-ovn-control-plane{n}" for n in (2, 3, 4)))

@@ -12,7 +12,8 @@ from typing import Any, TypeVar
 
 from harness.cluster import ClusterView, Database, Node, NodeFiles, Pod, Report, RolloutStatus
 from harness.cluster.client_ports.probes import PortProbe, PortState
-from harness.executor import Capability, Reply, Timing, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Capability, Reply, Timing
 from tests.support.views import Cluster
 
 T = TypeVar("T")

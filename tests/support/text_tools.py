@@ -13,10 +13,10 @@ from collections import Counter
 from dataclasses import dataclass
 from random import Random
 
-from harness.addons.lab.operator_shell import run_to_completion
-from harness.addons.lab.shell.coreutils import standard_programs
-from harness.addons.lab.shell.filesystem import FileTree, ProcessFiles
-from harness.addons.lab.shell.interpreter import Shell, Streams, read_nothing
+from harness.emulator.operator_shell import run_to_completion
+from harness.shell.coreutils import standard_programs
+from harness.shell.filesystem import FileTree, ProcessFiles
+from harness.shell.interpreter import Shell, Streams, read_nothing
 
 TOOLS = ("awk", "sed", "grep")
 SAME, DECLINED, DIFFERENT = "same", "declined", "different"

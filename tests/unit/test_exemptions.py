@@ -13,8 +13,6 @@ from functools import partial
 import pytest
 
 from harness import Fault, FaultKind, Plan, create_cluster, procedures, scenario
-from harness._scenario.observation import ObservedBlock
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FaultPlan, TimedFault
@@ -27,7 +25,9 @@ from harness.procedures import steps
 from harness.procedures.diagnosis import findings
 from harness.procedures.guarded import PlanOptions
 from harness.procedures.restore import restore
+from harness.runbooks.execution.script_run import run_script
 from harness.runner.session import end_state
+from harness.scenario.observation import ObservedBlock
 from tests.support.backups import insert, write_backup
 from tests.support.paths import ROOT
 from tests.support.views import names_of
@@ -409,7 +409,7 @@ ROWS = (
     Row(
         "P1 to P6, P15",
         "script",
-        patch("harness.addons.runbooks.execution.script_run._MEMBERSHIP_RULES", ()),
+        patch("harness.runbooks.execution.script_run._MEMBERSHIP_RULES", ()),
         {
             "script that rebuilds": ("P1 P2 P5 P6", stop_servers_in_script),
             "script without leader": ("P15", delete_node_in_script),

@@ -126,7 +126,7 @@ def remove_with_own_step(view, node):
 
 @pytest.mark.parametrize("procedure", [guarded.remove, remove_with_own_step, resumable(remove_with_own_step)])
 def test_failure_does_not_suggest_resumable_if_preflight_check_blocks_rerun(procedure, monkeypatch) -> None:
-    monkeypatch.setattr("harness._scenario.faulty_run.FaultyRun._end_faults", lambda *_: None)
+    monkeypatch.setattr("harness.scenario.faulty_run.FaultyRun._end_faults", lambda *_: None)
     faults = FaultPlan((TimedFault(3, Fault(FaultKind.NODE_DOWN, ("kube-ovn-control-plane2",))),))
     with (
         closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as lab,

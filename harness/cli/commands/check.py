@@ -22,6 +22,7 @@ from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_ver
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments, suggest
 from harness.cluster import DATABASES, ClusterView
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
@@ -38,7 +39,7 @@ from harness.procedures.notes.installer import find_tool_to_suspend
 from harness.procedures.notes.timing import Task
 from harness.procedures.plan import Plan
 from harness.procedures.planning.step_checks import SIMULATION
-from harness.procedures.request import FileInspector, PlanRequest
+from harness.procedures.request import PlanRequest
 from harness.rehearsal import receipt
 from harness.rehearsal.durations import estimate_durations
 from harness.report.text import format_checklist, go_conditions

@@ -18,11 +18,11 @@ from harness.cli.help_text import SectionCommand
 from harness.cli.options.common import output_options
 from harness.cli.output import check_writable, write
 from harness.errors import BadInput
+from harness.manual import document_sections
+from harness.manual.topics import format_details, load_details, remove_links
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report.details import format_details, load_details, remove_links
 from harness.report.wrapping import wrap_text
-from harness.util.shipped import document_sections
 
 if TYPE_CHECKING:
     from harness.invariants import Invariant
@@ -59,9 +59,9 @@ class Explanation:
 
 @cache
 def explanations() -> tuple[Explanation, ...]:
-    """Load the sections of explanations.md in file order: findings, most dangerous first, then plan checks."""
+    """Load the sections of findings.md in file order: findings, most dangerous first, then plan checks."""
     entries = []
-    for name, paragraphs in document_sections("harness.procedures.diagnosis", "explanations.md").items():
+    for name, paragraphs in document_sections("findings.md").items():
         title, cause, diagnosis, remediation = (
             remove_links(paragraphs[label]) for label in ("Meaning", "Cause", "Diagnosis", "Remediation")
         )
@@ -73,7 +73,7 @@ def explanations() -> tuple[Explanation, ...]:
 
 
 def _add_details(entry: Explanation) -> Explanation:
-    """Return ``entry`` with its sections of details.md appended to its details."""
+    """Return ``entry`` with its sections of topics.md appended to its details."""
     parts = (entry.details, load_details().get(entry.id, ""))
     return replace(entry, details="\n\n".join(filter(None, parts)))
 
@@ -87,16 +87,16 @@ def _short_explanation(name: str, title: str, remediation: str = "", *sources: s
 def other_explanations() -> list[Explanation]:
     """Return the explanations of the remaining IDs that appear in reports.
 
-    These are the terms and checks of ``words.txt``, lint rules, safety rules, properties, faults and steps. They are
-    loaded only when an ID is requested.
+    These are the terms and checks of ``summaries.txt``, lint rules, safety rules, properties, faults and steps. They
+    are loaded only when an ID is requested.
     """
     from harness.invariants import CATALOGUE
     from harness.procedures.safety_rules import RULES
     from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
-    rules = document_sections("harness", "addons/runbooks/lint/rules.md")
-    glossary = resources.files("harness.report").joinpath("words.txt").read_text("utf-8")
+    rules = document_sections("lint-rules.md")
+    glossary = resources.files("harness.manual").joinpath("summaries.txt").read_text("utf-8")
     entries = [
         *(_short_explanation(*line.split(": ", 1)) for line in glossary.splitlines()),
         *(_explain_lint_rule(name, paragraphs) for name, paragraphs in rules.items()),
@@ -130,7 +130,7 @@ def _explain_lint_rule(name: str, paragraphs: Mapping[str, str]) -> Explanation:
 
 
 def _explain_supported_commands() -> Explanation:
-    from harness.addons.runbooks.command_table import COMMAND_FORMS
+    from harness.runbooks.command_table import COMMAND_FORMS
 
     summary = _short_explanation("supported-commands", "the commands that lint recognizes in a runbook or script")
     examples = "\n".join(["```", *(form.example for form in COMMAND_FORMS), "```"])
@@ -138,7 +138,8 @@ def _explain_supported_commands() -> Explanation:
 
 
 def _explain_safety_rule(rule: SafetyRule) -> Explanation:
-    from harness.procedures.safety_rules import NotEnforced, Route
+    from harness.procedures.rules.base import NotEnforced
+    from harness.procedures.safety_rules import Route
     from harness.procedures.steps import Step
 
     routes = []

@@ -11,57 +11,15 @@ from pathlib import Path
 
 import click
 
-from harness.addons.gate import corpus_stage, program_result
-from harness.addons.gate.baselines.approvals import (
-    APPROVALS_FILE,
-    PullRequestApproval,
-    apply_approvals,
-    parse_approvals,
-)
-from harness.addons.gate.baselines.error import UnusableBaseline
-from harness.addons.gate.baselines.inherited_gaps import inherit_gaps
-from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.config import CONFIG_FILE
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.mutation import scoring
-from harness.addons.gate.mutation.runs import MutantResult
-from harness.addons.gate.program_result import ControllerReport
-from harness.addons.gate.report.github import (
-    SUMMARY_LIMIT,
-    format_annotations,
-    format_job_summary,
-    format_program_annotation,
-)
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.mutants import format_mutation_scores, mutants_data
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report, gate_data, overall_verdict
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.addons.gate.settings import PullRequest
-from harness.addons.gate.subject import (
-    Subject,
-    match_built_in_procedures,
-)
-from harness.addons.lab.stubs import use_stubs
-from harness.addons.pasted.collect import is_cluster_file
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.formats.program_files import is_program
 from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
-from harness.cli.inputs.changed_files import select_procedures
-from harness.cli.inputs.changed_settings import ChangedSettings
 from harness.cli.inputs.gate_input import GateInput, build_program, load_subjects
 from harness.cli.inputs.gate_job import GateJob, load_job
 from harness.cli.inputs.paths import is_existing_input
-from harness.cli.inputs.programs import (
-    is_saved_plan,
-    read_bytes,
-    read_file,
-)
+from harness.cli.inputs.programs import read_file
 from harness.cli.options.budget import apply_min_coverage, at_least_option
 from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
-from harness.cli.options.gate import GateOptions as GateOptions  # noqa: PLC0414
-from harness.cli.options.gate import OptionResolver, find_ignored_config, load_gate_config
+from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
 from harness.cli.options.stall import max_stall_option
 from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
@@ -73,12 +31,36 @@ from harness.cli.output import (
     write_atomically,
 )
 from harness.cluster.procedure_names import ProcedureName
+from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
+from harness.gate import corpus_stage, program_result
+from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals, parse_approvals
+from harness.gate.baselines.error import UnusableBaseline
+from harness.gate.baselines.inherited_gaps import inherit_gaps
+from harness.gate.baselines.read_files import APPROVALS_FILE
+from harness.gate.cases.selection import CaseSelection, Shard
+from harness.gate.changes.changed_files import select_procedures
+from harness.gate.changes.changed_settings import ChangedSettings
+from harness.gate.mutation import scoring
+from harness.gate.mutation.runs import MutantResult
+from harness.gate.program_result import ControllerReport
+from harness.gate.report.github import SUMMARY_LIMIT, format_annotations, format_job_summary, format_program_annotation
+from harness.gate.report.junit import format_junit
+from harness.gate.report.mutants import format_mutation_scores, mutants_data
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report, gate_data, overall_verdict
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
+from harness.gate.settings import GateSettings, PullRequest
+from harness.gate.subject import Subject, match_built_in_procedures
 from harness.operations.settings import state_directory
+from harness.pasted.collect import is_cluster_file
+from harness.project.find import CONFIG_FILE
 from harness.rehearsal.dask_workers import connect_workers
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.report import json_data
 from harness.report.page import render
+from harness.runbooks import reader
+from harness.runbooks.formats.program_files import is_program, is_saved_plan, read_file_start
 from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
 from harness.util.signals import stop_on_signals
@@ -328,7 +310,7 @@ def _print_affected(changed: Sequence[str], root: Path, base: Path | None, optio
             raise BadInput(problem, why="the procedures would be gated on another cluster", todo=todo)
         print_message(f"warning: {problem} -> {todo}")
     settings = ChangedSettings(config, base, changed, options.froms) if base is not None else None
-    affected, errors = select_procedures(changed, root, config, settings)
+    affected, errors = select_procedures(changed, root, config, settings, print_message)
     if affected:
         # ci/gate.sh passes on the options of the gate, whose --file is for the verdicts.
         write("\n".join(affected), options.path if base is None else None)
@@ -341,7 +323,7 @@ def _print_affected(changed: Sequence[str], root: Path, base: Path | None, optio
 
 def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSettings) -> ExitCode:
     # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
-    approvals = parse_approvals(read_bytes(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
+    approvals = parse_approvals(read_file_start(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
     if options.share_budget and settings.budget is not None:
         count = sum(job.gated.procedure_count for job in jobs)
         settings = replace(settings, budget=settings.budget / max(count, 1))
@@ -434,7 +416,7 @@ def _approve_pull_request(
 
 def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[[str], GateOptions]) -> ExitCode:
     """Implement ``--as-is``: run the scripts without analyzing them first."""
-    from harness.addons.gate import script_campaign
+    from harness.gate import script_campaign
 
     options.reject_options(
         "--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget", *_SELECTION_OPTIONS
@@ -489,9 +471,9 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
-    from harness.addons.controllers import campaign
-    from harness.addons.controllers.single_run import Controller
     from harness.cli.controller_gate import run_controller_gate
+    from harness.gate.controllers import campaign
+    from harness.gate.controllers.single_run import Controller
 
     manifests = gate_options.manifests and gate_options.manifests.absolute()
     controller = Controller(command, Path.cwd(), manifests, gate_options.max_stall)
@@ -529,15 +511,13 @@ def _is_cluster_input(name: str, *, first: bool) -> bool:
     """
     if not Path(name).is_file():
         return not first and is_existing_input(name) and not match_built_in_procedures(name)
-    content = read_bytes(name)
+    content = read_file_start(name)
     if is_cluster_file(content):
         return True
     if first or is_saved_plan(content) or is_program(name) or Path(name).suffix in (".md", ".sh"):
         return False
-    from harness.addons.pasted.reader import (  # Imported lazily, because most runs have no cluster file.
-        Text,
-        gather_facts,
-    )
+    from harness.pasted.facts import gather_facts
+    from harness.pasted.transcript import Text
 
     try:
         gather_facts([Text(name, content.decode(errors="replace"))])
@@ -587,7 +567,7 @@ def run_mutation_tests(
 
 def _load_original(text: str, options: GateOptions) -> list[Subject]:
     """Return the procedures to mutate. If a program can run here, its mutants are executed instead of analyzed."""
-    if not is_program(text) or is_saved_plan(read_bytes(text)):
+    if not is_program(text) or is_saved_plan(read_file_start(text)):
         return load_subjects(text, options)
     if reason := programs.unavailable_reason(text) or programs.find_placeholder(read_file(text), text):
         print_message(f"note: {text} is only analyzed, not run: {reason}")
@@ -620,7 +600,7 @@ def _score_mutants(
 
     print_message(f"testing mutants of {subject.label}")
     if subject.procedure == ProcedureName.SCRIPT:
-        from harness.addons.gate.mutation import scripts
+        from harness.gate.mutation import scripts
 
         return scripts.score_script_mutants(
             subject, replace(settings, should_stop=stopped), report_progress, print_message

@@ -33,6 +33,10 @@ from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
 from harness.cluster.transfer_risk import can_end_stall, can_transfer_stop_leader
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
+from harness.export.commands import build_step_commands, find_step_location
+from harness.export.guarded_commands import move_leader_off
+from harness.export.leader_files import check_leader_files
+from harness.export.rollback import Rollback, find_rollbacks, format_standalone
 from harness.operations import apply
 from harness.operations.apply import check_release
 from harness.operations.backups.rebuild_progress import add_initial_progress
@@ -62,10 +66,6 @@ from harness.procedures.steps import (
 from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.procedures.steps.transfer import can_transfer
-from harness.report.exports.guarded_commands import move_leader_off
-from harness.report.exports.leader_files import check_leader_files
-from harness.report.exports.rollback import Rollback, find_rollbacks, format_standalone
-from harness.report.plan_commands import build_step_commands, find_step_location
 from harness.report.plan_text import assign_phases
 from harness.report.port_text import format_port_lines
 from harness.report.text import check_lines

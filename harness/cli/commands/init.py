@@ -9,11 +9,12 @@ from pathlib import Path
 
 import click
 
-from harness.addons.gate.config import CONFIG_FILE, MAX_MEMBERS, format_config
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs.pytest_config import find_pytest_config
 from harness.cli.output import print_message
 from harness.errors import BadInput
+from harness.project.config import MAX_MEMBERS, format_config
+from harness.project.find import CONFIG_FILE
 from harness.util.shipped import shipped_path
 
 EXAMPLE_SCENARIOS = ("test_replace.py", "test_replace_property.py", "test_remove_property.py")

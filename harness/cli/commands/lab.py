@@ -19,7 +19,6 @@ import click
 from click.core import ParameterSource
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs.files import TextFiles
 from harness.cli.inputs.paths import is_existing_input
 from harness.cli.options.common import FILE, PATH, lab_options
 from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
@@ -29,6 +28,7 @@ from harness.executor import LabExecutor
 from harness.util import extras
 from harness.util.quoting import clean
 from harness.util.signals import block_signals, handle_signals
+from harness.util.text_files import TextFiles
 
 COMMAND = "harness.lab.command"
 """The key in click's ``Context.meta`` for the command after ``--``."""
@@ -175,7 +175,7 @@ def lab(
 def status(watch: bool) -> None:
     """Show the running lab's members, fault tolerance and client writes."""
     with block_signals():
-        from harness.addons.lab import client as lab_client
+        from harness.emulator import client as lab_client
     folder = lab_client.find_running_lab(os.environ)
 
     def fetch_status() -> list[str]:
@@ -218,7 +218,7 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
     nodes.
     """
     with block_signals():
-        from harness.addons.lab import client
+        from harness.emulator import client
     request = {"fault": FaultKind.MEND.value if kind == "clear" else kind, "nodes": nodes}
     changed = client.send_request(client.find_running_lab(os.environ), "fault", request)["changed"]
     print_message(
@@ -239,7 +239,7 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
     event runs in the background, in cluster time. Without NAME, this lists the available events.
     """
     with block_signals():
-        from harness.addons.lab import client, machine_events
+        from harness.emulator import client, machine_events
     path = file or machine_events.BUILTIN_EVENTS
     text = TextFiles().read(str(path), "--from")
     events = machine_events.parse_events(text, path.name)
@@ -286,14 +286,15 @@ def _run_practice_session(
     Return the command's exit code and the one that --exit-code selects for the cluster's final state.
     """
     with block_signals():
-        from harness.addons.lab import practice, practice_report, workspace
-        from harness.addons.lab.protocols import LabCluster
-        from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
+        from harness.emulator import practice, practice_report, workspace
+        from harness.emulator.nodes import backends
+        from harness.emulator.protocols import LabCluster
+        from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
         from harness.report.page import render
         from harness.report.uncopied_problems import UNCOPIED_LABEL, describe_uncopied
         from harness.report.wording import INCONCLUSIVE_OUTCOME
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
-    practice.prepare(lab)
+    backends.prepare(lab)
     with closing(ApiServer(lab, speed)) as server, workspace.state_directory(server) as folder:
         session = server.call_between_requests(lambda: practice.PracticeSession(lab, server.clock))
         server.lab_endpoints |= {
@@ -368,7 +369,7 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
     find the real ssh in its PATH.
     """
     with block_signals():
-        from harness.addons.lab.descendants import create_marker, terminate_descendants
+        from harness.emulator.descendants import create_marker, terminate_descendants
     marker = create_marker()
     running: subprocess.Popen[bytes] | None = None
     with handle_signals(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.

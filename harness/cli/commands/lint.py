@@ -9,16 +9,6 @@ from pathlib import Path
 import click
 
 from harness import executors
-from harness.addons.gate.not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
-from harness.addons.gate.predictions import PREDICTING_RULES, downgrade_predictions
-from harness.addons.gate.subject import Subject, plan_to_runbook, translate_plan
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.error_tags import ReadFailure, RunbookProblem
-from harness.addons.runbooks.formats import exported_plans, program_files, source_file
-from harness.addons.runbooks.lint import ERROR, LintFinding, report
-from harness.addons.runbooks.lint import lint as runbook_lint
-from harness.addons.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
-from harness.addons.runbooks.reader import Runbook
 from harness.cli.inputs import programs
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import reject_cluster_file
@@ -34,8 +24,18 @@ from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
+from harness.gate.not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
+from harness.gate.predictions import PREDICTING_RULES, downgrade_predictions
+from harness.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.procedures.plan import is_python_procedure
 from harness.report import json_data
+from harness.runbooks import reader
+from harness.runbooks.error_tags import ReadFailure, RunbookProblem
+from harness.runbooks.formats import exported_plans, program_files, source_file
+from harness.runbooks.lint import ERROR, LintFinding, report
+from harness.runbooks.lint import lint as runbook_lint
+from harness.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
+from harness.runbooks.reader import Runbook
 
 
 def _read_procedures(
@@ -180,8 +180,8 @@ def _read_or_run(
         and (source.files or source.backend == "sim")
         and (primary or not programs.find_placeholder(content, file))
     ):
-        from harness.addons.gate.script_campaign import lint_by_running
         from harness.cli.inputs.lab_spec import build_lab_spec
+        from harness.gate.script_campaign import lint_by_running
 
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
         try:
@@ -199,7 +199,7 @@ def _read_or_run(
     if parse_error is not None:
         raise parse_error
     if is_program and all(finding.level != ERROR for finding in findings):
-        from harness.addons.gate.branches import check_branches  # Imported lazily because it loads the lab.
+        from harness.gate.branches import check_branches  # Imported lazily because it loads the lab.
 
         findings += check_branches(Path(file), content, arguments, (), None).findings
     return procedures, findings, []

@@ -26,6 +26,9 @@ from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode
+from harness.export import plan_json
+from harness.export.cluster_identity import ClusterIdentity
+from harness.export.commands import step_command_lines
 from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
@@ -34,8 +37,6 @@ from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data
-from harness.report.exports.cluster_identity import ClusterIdentity
-from harness.report.plan_commands import step_command_lines
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.report.wrapping import wrap_if_prose
 from harness.util.quoting import quote_path
@@ -169,9 +170,9 @@ def _estimate_route(new_plan: Plan, view: ClusterView, output_format: str) -> Du
     times = estimate_durations(new_plan, view)
     if output_format not in ("sh", "md") or not times.longest_stalls:
         return times
-    from harness.addons.runbooks.execution.exports.stalls import with_export_stalls
-    from harness.report.plan_markdown import render_runbook
-    from harness.report.plan_script import render_script
+    from harness.export.markdown import render_runbook
+    from harness.export.script import render_script
+    from harness.runbooks.execution.exports.stalls import with_export_stalls
 
     render = render_script if output_format == "sh" else render_runbook
     return with_export_stalls(times, render(new_plan, new_plan.forecast(view), view), new_plan, view)
@@ -186,16 +187,16 @@ def _export(
         example = {"example": True} if example_notice else {}
         return json_data.dump(
             {
-                **json_data.plan_data(new_plan, rows, snapshot.view, snapshot.source_description, snapshot.assumptions),
+                **plan_json.plan_data(new_plan, rows, snapshot.view, snapshot.source_description, snapshot.assumptions),
                 **example,
             }
         )
     if output_format == "sh":
-        from harness.report.plan_script import render_script
+        from harness.export.script import render_script
 
         first, rest = render_script(new_plan, rows, snapshot.view, times, lab).split("\n", 1)
         return "\n".join([first, *(f"# {line}" for line in example_notice), rest])
-    from harness.report.plan_markdown import render_runbook
+    from harness.export.markdown import render_runbook
 
     markdown = render_runbook(new_plan, rows, snapshot.view, lab, times.longest_stalls)
     return (
@@ -234,7 +235,7 @@ def _format_plan(
     next_commands = [] if example_notice or new_plan.refusals else next_commands
     lines = [*(StyledLine(line, "warning") for line in example_notice), *([StyledLine("")] if example_notice else [])]
     if steps or step_commands or details:
-        identity = ClusterIdentity.from_plan(new_plan, snapshot.view) if step_commands else None
+        cluster_check = ClusterIdentity.from_plan(new_plan, snapshot.view).check_lines() if step_commands else []
         lines += plan_lines(
             new_plan,
             rows,
@@ -243,7 +244,7 @@ def _format_plan(
             source.lab_description,
             next_commands,
             details=details,
-            identity=identity,
+            cluster_check=cluster_check,
         )
     else:
         lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands)

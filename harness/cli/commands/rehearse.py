@@ -13,13 +13,10 @@ import click
 from click.core import ParameterSource
 
 from harness import executors, tape
-from harness.addons.lab.stubs import describe_stubs, get_stubs
-from harness.addons.runbooks.formats import source_file
-from harness.addons.runbooks.formats.exported_plans import is_export
 from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import TextFiles, plan_as_json, reject_cluster_file
+from harness.cli.inputs.files import plan_as_json, reject_cluster_file
 from harness.cli.inputs.initial_leaders import select_leaders
 from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
@@ -50,11 +47,12 @@ from harness.cluster.event_tags import IMPACT_EVENTS
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.symptom import WRITE_STALL
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
-from harness.executor import WaitTimeout
+from harness.emulator.stubs import describe_stubs, get_stubs
+from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout, parsing_file
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
+from harness.rehearsal import verdict as rehearsal_verdict
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -72,7 +70,10 @@ from harness.report.rehearsal_text import event_log_lines, explanation_lines, fo
 from harness.report.switch_text import format_run_restarts
 from harness.report.tested_releases import format_releases, serialize_releases
 from harness.report.uncopied_problems import serialize_uncopied
+from harness.runbooks.formats import source_file
+from harness.runbooks.formats.exported_plans import is_export
 from harness.util.signals import block_signals
+from harness.util.text_files import TextFiles
 
 if TYPE_CHECKING:
     from harness.cli.inputs.runbooks import SelectedRunbook
@@ -432,8 +433,8 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if source.backend != "sim":
         raise BadInput("--as-is supports only the simulator", todo="remove --backend")
     with block_signals():
-        from harness.addons.gate import script_campaign
         from harness.cli.inputs.scripts import choose_script
+        from harness.gate import script_campaign
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     budget = parse_duration(options.time_budget) if options.time_budget else None
     lab = build_lab_from_source(context, source)
@@ -614,8 +615,8 @@ def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> sin
     """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
     summary = replace(summary, skipped_command=skipped_command)
     has_stalled = any(problem.symptom == WRITE_STALL for problem in summary.problems)
-    if summary.verdict is single_run.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
-        return replace(summary, verdict=single_run.Verdict.DONE, problems=(), explanation=None)
+    if summary.verdict is rehearsal_verdict.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
+        return replace(summary, verdict=rehearsal_verdict.Verdict.DONE, problems=(), explanation=None)
     return summary
 
 
@@ -629,7 +630,7 @@ def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.
         subject = "a Python procedure" if summary.case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)
-    if summary.verdict is single_run.Verdict.VOID:
+    if summary.verdict is rehearsal_verdict.Verdict.VOID:
         with closing(open_lab(case)) as lab:
             steps = len(build_plan(case.request, lab.view(), lab.files).steps)
         for fault in case.planned_faults:

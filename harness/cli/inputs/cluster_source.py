@@ -15,13 +15,13 @@ from click.core import ParameterSource
 from harness import executors
 from harness.cli import suggestions
 from harness.cli.inputs import kubeconfig, stdin
-from harness.cli.inputs.files import display_name
 from harness.cli.inputs.paths import expand_directories, has_path_syntax
 from harness.cli.inputs.stated_cluster import apply_lab_defaults
 from harness.cli.options.values import ClusterOptions, selected_versions
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.util.text_files import display_name
 
 DEFAULT_BACKEND = "sim"
 """The backend used if no cluster is specified.
@@ -232,7 +232,7 @@ class ClusterSource:
         """Return the specification of the requested lab."""
         options = self.options
         if self.stated_file:
-            from harness.addons.pasted.cluster_spec import spec_from_files  # The parsers load slowly.
+            from harness.pasted.cluster_spec import spec_from_files  # The parsers load slowly.
 
             spec = spec_from_files((self.stated_file,), options).spec
             return replace(spec, begin=tuple(dict.fromkeys((*spec.begin, *self.initial_faults()))))

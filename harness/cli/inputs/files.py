@@ -4,18 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from harness.addons.pasted.collect import is_cluster_file
 from harness.errors import BadInput
-from harness.util.text_files import TextFiles, display_name, reject_saved_plan
-
-__all__ = [
-    "TextFiles",
-    "contains_cluster_state",
-    "display_name",
-    "plan_as_json",
-    "reject_cluster_file",
-    "reject_saved_plan",
-]
+from harness.pasted.collect import is_cluster_file
+from harness.util.text_files import TextFiles
 
 
 def plan_as_json(text: str) -> str:
@@ -33,7 +24,8 @@ def contains_cluster_state(path: Path) -> bool:
         text = TextFiles().read(str(path), "")
     except (OSError, BadInput):
         return False
-    from harness.addons.pasted.reader import Text, gather_facts  # Imported lazily because the file rarely exists.
+    from harness.pasted.facts import gather_facts
+    from harness.pasted.transcript import Text  # Imported lazily because the file rarely exists.
 
     try:
         return gather_facts([Text(str(path), text)]).has_state

@@ -9,39 +9,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.addons.gate import engine
-from harness.addons.gate.baselines.error import UnusableBaseline
-from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
-from harness.addons.gate.config import CONFIG_FILE
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.result import GateResult
-from harness.addons.gate.subject import (
-    OPERATIONS_BY_PROCEDURE,
-    Subject,
-    built_in_subjects,
-    match_built_in_procedures,
-    subject_from_function,
-    subject_from_saved_plan,
-    subjects_from_file,
-)
-from harness.addons.gate.unreadable_export import reject_unreadable_export
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.error_tags import ReadFailure
-from harness.addons.runbooks.formats.exported_plans import is_export
-from harness.addons.runbooks.formats.program_files import is_program
-from harness.addons.runbooks.formats.source_file import NotARunbook
-from harness.addons.runbooks.stated_size import SizeMismatch
-from harness.addons.runbooks.unreached import UnreachedChanges
 from harness.cli.inputs import programs
-from harness.cli.inputs.changed_files import check_not_procedure_module
-from harness.cli.inputs.files import TextFiles, plan_as_json
-from harness.cli.inputs.programs import (
-    check_single_procedure,
-    is_saved_plan,
-    read_bytes,
-    read_file,
-    warn_unchecked_rollback,
-)
+from harness.cli.inputs.files import plan_as_json
+from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
 from harness.cli.options.gate import GateOptions
 from harness.cli.options.procedure import check_not_file_reference
 from harness.cli.output import (
@@ -51,11 +21,36 @@ from harness.cli.output import (
 )
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, parsing_file
+from harness.gate import _stage_runner, engine
+from harness.gate.baselines.error import UnusableBaseline
+from harness.gate.changes.changed_files import check_not_procedure_module
+from harness.gate.cluster_matrix import DEFAULT_SPEC
+from harness.gate.result import GateResult
+from harness.gate.settings import GateSettings
+from harness.gate.subject import (
+    OPERATIONS_BY_PROCEDURE,
+    Subject,
+    built_in_subjects,
+    match_built_in_procedures,
+    subject_from_function,
+    subject_from_saved_plan,
+    subjects_from_file,
+)
+from harness.gate.unreadable_export import reject_unreadable_export
 from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.plan import is_python_procedure, load
 from harness.procedures.python_procedure import PythonProcedure
+from harness.project.find import CONFIG_FILE
 from harness.report.rehearsal_parts.brief import format_first_failure
+from harness.runbooks import reader
+from harness.runbooks.error_tags import ReadFailure
+from harness.runbooks.formats.exported_plans import is_export
+from harness.runbooks.formats.program_files import is_program, is_saved_plan, read_file_start
+from harness.runbooks.formats.source_file import NotARunbook
+from harness.runbooks.stated_size import SizeMismatch
+from harness.runbooks.unreached import UnreachedChanges
 from harness.util.phrases import count_noun
+from harness.util.text_files import TextFiles
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,8 +113,8 @@ class GateInput:
         self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
     ) -> list[GateResult]:
         """Gate a file whose first run as a whole raised ``error``. Raise an error if there is no other method."""
-        from harness.addons.gate.script_stages import gate_idle_program, report_untested_program
-        from harness.addons.gate.skipped_commands import OnlySkippedChanges
+        from harness.gate.script_stages import gate_idle_program, report_untested_program
+        from harness.gate.skipped_commands import OnlySkippedChanges
 
         is_document = not is_program(program.file)
         if self.parse_error is not None and not is_document:
@@ -156,7 +151,7 @@ def _run_parsed(subject: Subject, settings: GateSettings, baseline: GateInput | 
     except BadInput as error:
         if subject.is_plan or isinstance(error, UnusableBaseline):
             raise
-        no_runs = engine.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
+        no_runs = _stage_runner.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
         findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
         return replace(no_runs, findings=findings, not_run_reason=str(error))
 
@@ -170,11 +165,11 @@ def load_input(name: str, options: GateOptions) -> GateInput:
     if options.has_stated_nodes:
         return GateInput([], _load_with_stated_nodes(name, options))
     # Check for a saved plan first, so that a YAML plan is not mistaken for an Ansible playbook.
-    if Path(name).is_file() and is_saved_plan(read_bytes(name)):
+    if Path(name).is_file() and is_saved_plan(read_file_start(name)):
         return GateInput(load_subjects(name, options))
     check_not_procedure_module(name)
     # An export is executed step by step like a plan, even if it is a shell script.
-    if Path(name).is_file() and is_export(content := read_bytes(name)):
+    if Path(name).is_file() and is_export(content := read_file_start(name)):
         with parsing_file(name):
             rejected = reject_unreadable_export(content, name)
         return GateInput([], rejected=rejected) if rejected else GateInput(load_subjects(name, options))
@@ -211,7 +206,7 @@ def load_input(name: str, options: GateOptions) -> GateInput:
 
 def _load_with_stated_nodes(name: str, options: GateOptions) -> Subject:
     """Return the file ``name`` as a program. Any other method would select the nodes itself, and ignore the table."""
-    if not Path(name).is_file() or is_saved_plan(content := read_bytes(name)) or is_export(content):
+    if not Path(name).is_file() or is_saved_plan(content := read_file_start(name)) or is_export(content):
         reason = "it is a plan or a Python procedure"
     else:
         reason = programs.unavailable_reason(name) or programs.find_placeholder(read_file(name), name)
@@ -259,7 +254,7 @@ def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
     if is_python_procedure(text) and not Path(text).exists():
         return [subject_from_function(PythonProcedure.from_argument(text), verb, sizes, base, cluster_files)]
     check_not_file_reference(text)
-    data = read_bytes(text, f", or name a built-in procedure: {', '.join(OPERATIONS_BY_PROCEDURE)}")
+    data = read_file_start(text, f", or name a built-in procedure: {', '.join(OPERATIONS_BY_PROCEDURE)}")
     if is_saved_plan(data):
         with parsing_file(text):
             plan = load(plan_as_json(TextFiles().read(text, "")), text)
@@ -296,7 +291,7 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
                 return result
             plan, _ = result.subject.plan(result.variants[0])
             return replace(result, command_step_count=len(list_commands(plan)))
-        from harness.addons.gate import script_stages
+        from harness.gate import script_stages
 
         if subject.verb == PlanVerb.RECOVER:
             subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)

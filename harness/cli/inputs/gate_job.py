@@ -10,19 +10,19 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.addons.gate.baselines.cluster_change import ClusterChange, ClusterSettings
-from harness.addons.gate.baselines.compare import list_tested_sizes
-from harness.addons.gate.result import GateResult
-from harness.addons.gate.settings import GateSettings
-from harness.addons.gate.subject import Subject
-from harness.addons.lab.stubs import Stub, use_stubs
 from harness.cli.inputs.gate_input import GateInput, build_program, load_input
 from harness.cli.inputs.programs import read_file
-from harness.cli.inputs.renames import find_previous_name
 from harness.cli.options.gate import GateOptions, OptionResolver
 from harness.cli.options.stubs import load_stubs
 from harness.cli.output import print_message
+from harness.emulator.stubs import Stub, use_stubs
 from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.gate.baselines.cluster_change import ClusterChange, ClusterSettings
+from harness.gate.baselines.compare import list_tested_sizes
+from harness.gate.changes.renames import find_previous_name
+from harness.gate.result import GateResult
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject
 
 _BASE_PACKAGE = "gate_base"
 """The name under which ci/gate.sh makes the base commit importable."""

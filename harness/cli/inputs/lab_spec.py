@@ -8,12 +8,12 @@ from functools import partial
 import click
 from click.core import ParameterSource
 
-from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.stated_cluster import read_default_releases
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.pasted import cluster_spec
 from harness.report.uncopied_problems import format_uncopied
 
 

@@ -13,15 +13,15 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness import executors
-from harness.addons.pasted.collect import script
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import DEFAULT_BACKEND, ClusterSource
 from harness.cli.interrupts import protect_cleanup
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import BadInput, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.operations.settings import state_directory
+from harness.pasted.collect import script
 from harness.tape import Tape
 from harness.util import private_files
 from harness.util.signals import block_signals

@@ -46,8 +46,9 @@ def select_input_paths(arguments: Sequence[str], other_inputs: Sequence[str]) ->
 
 def _read_node_names(path: str) -> set[str] | None:
     """Return the names and addresses in the node listings at ``path``, or None if it has no cluster information."""
-    from harness.addons.pasted.reader import Text, gather_facts
-    from harness.addons.pasted.truncation import trim_truncated  # Imported lazily because the parsers load slowly.
+    from harness.pasted.facts import gather_facts
+    from harness.pasted.transcript import Text
+    from harness.pasted.truncation import trim_truncated  # Imported lazily because the parsers load slowly.
 
     found = []
     for file in filter(os.path.isfile, expand_directories([path])):  # A pipe can be read only once.

@@ -7,11 +7,11 @@ from dataclasses import replace
 import click
 from click.core import ParameterSource
 
-from harness.addons.gate.config import MAX_MEMBERS
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.output import print_message
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.procedures.plan import Plan
+from harness.project.config import MAX_MEMBERS
 from harness.rehearsal.rebind import initial_member_count
 from harness.util.phrases import count_noun
 

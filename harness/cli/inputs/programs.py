@@ -10,49 +10,24 @@ from pathlib import Path
 
 import click
 
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.formats.exported_plans import is_export
-from harness.addons.runbooks.formats.markdown import find_rollback_lines
-from harness.addons.runbooks.formats.program_files import can_interpret, is_program
-from harness.addons.runbooks.formats.source_file import MAX_RUNBOOK_BYTES, find_called_files, read_script
 from harness.cli.help_text import SectionCommand
 from harness.cli.output import print_message
 from harness.errors import BadInput
-from harness.util.terminal_text import decode_lenient
-
-
-def read_bytes(name: str, alternative: str = "") -> bytes:
-    """Return the content of the file ``name``, truncated to one byte more than ``MAX_RUNBOOK_BYTES``.
-
-    Raise :class:`BadInput` if the file is unreadable. The text ``alternative`` is appended to the suggested fix.
-    """
-    try:
-        with Path(name).open("rb") as file:
-            content = file.read(MAX_RUNBOOK_BYTES + 1)
-    except OSError as error:
-        raise BadInput(f"{name}: {error.strerror or error}", todo=f"pass a readable file{alternative}") from None
-    return content
+from harness.runbooks import reader
+from harness.runbooks.formats.exported_plans import is_export
+from harness.runbooks.formats.markdown import find_rollback_lines
+from harness.runbooks.formats.program_files import can_interpret, is_program, is_saved_plan, read_file_start
+from harness.runbooks.formats.source_file import find_called_files, read_script
 
 
 def read_file(name: str, alternative: str = "") -> bytes:
     """Return the content of a runbook. Raise :class:`BadInput` if the file is unreadable or is a saved plan."""
-    content = read_bytes(name, alternative)
+    content = read_file_start(name, alternative)
     if is_saved_plan(content):
         raise BadInput(
             f"{name} is a saved plan, not a runbook", todo=f"ovnswap gate {name}, or ovnswap rehearse {name}"
         )
     return content
-
-
-def is_saved_plan(content: bytes) -> bool:
-    """Return whether a file claims to be a plan in JSON or YAML. The plan may still be invalid."""
-    text = decode_lenient(content).lstrip()
-    if text.startswith("{"):
-        return bool(re.search(r'"kind"\s*:\s*"Plan"', text))
-    is_mapping = re.match(r"(?:(?:[#%].*|---)?\r?\n)*\w+:", text) is not None
-    return is_mapping and all(
-        re.search(rf"(?m)^{key}", text) for key in (r"apiVersion: *\W?ovnswap/", r"kind: *\W?Plan\b")
-    )
 
 
 def warn_unchecked_rollback(content: bytes, name: str) -> None:
@@ -110,7 +85,7 @@ def unavailable_reason(name: str = "") -> str:
 
     Documents and shell scripts can always run, because they are interpreted.
     """
-    from harness.addons.runbooks.execution import script_run
+    from harness.runbooks.execution import script_run
 
     return "" if name and can_interpret(name) else script_run.sandbox_unavailable_reason()
 

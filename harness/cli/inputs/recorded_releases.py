@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from harness import tape
-from harness.addons.runbooks.formats.exported_plans import read_export_releases
 from harness.cluster import Versions
 from harness.procedures.plan import Plan, parse_versions
+from harness.runbooks.formats.exported_plans import read_export_releases
 
 
 def find_recorded_releases(plan: Plan | None, runbook: bytes, schedule: str | None) -> Versions | None:

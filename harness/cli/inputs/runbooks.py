@@ -7,9 +7,6 @@ from dataclasses import dataclass, replace
 
 import click
 
-from harness.addons.gate.cluster_matrix import with_installation_settings
-from harness.addons.gate.subject import request_for_plan, translate_plan
-from harness.addons.runbooks import reader
 from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
@@ -17,11 +14,14 @@ from harness.cluster.duplicate_nodes import check_distinct_nodes
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
+from harness.gate.cluster_matrix import with_installation_settings
+from harness.gate.subject import request_for_plan, translate_plan
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
+from harness.runbooks import infer_cluster, reader
 from harness.util.progress import Notify, discard
 
 
@@ -51,7 +51,7 @@ class SelectedRunbook:
 
 
 def lab_for_runbook(
-    context: click.Context, requested_spec: ClusterSpec, inferred_cluster: reader.InferredCluster, node: str
+    context: click.Context, requested_spec: ClusterSpec, inferred_cluster: infer_cluster.InferredCluster, node: str
 ) -> ClusterSpec:
     """Return the lab in which to run a runbook's procedure.
 

@@ -9,12 +9,8 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from harness.addons.pasted.collect import collection_time
-from harness.addons.pasted.reader import Text, Unread, gather_facts, read_cluster
-from harness.addons.pasted.truncation import trim_truncated
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.files import TextFiles, display_name, reject_saved_plan
 from harness.cli.options.values import selected_versions
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
@@ -22,7 +18,14 @@ from harness.cluster.addresses import is_ip
 from harness.cluster.client_ports.problems import list_serving_members
 from harness.errors import BadInput, parsing_file
 from harness.operations import connection
+from harness.pasted.collect import collection_time
+from harness.pasted.facts import gather_facts
+from harness.pasted.merge import Unread
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
+from harness.pasted.truncation import trim_truncated
 from harness.report.status import IncompleteChange
+from harness.util.text_files import TextFiles, display_name, reject_saved_plan
 
 STALE_AFTER_HOURS = 2
 """The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""

@@ -17,10 +17,10 @@ from harness.cli.options.sources import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY
-from harness.util.project_file import find_config
+from harness.project.find import find_config
 
 if TYPE_CHECKING:
-    from harness.addons.gate.stated_cluster import StatedCluster
+    from harness.project.stated_cluster import StatedCluster
 
 _RELEASE_OPTIONS = ("kubernetes", "kube_ovn", "ovs")
 
@@ -57,7 +57,7 @@ def _find_stated_cluster(context: click.Context) -> StatedCluster | None:
     params = context.params
     if params.get("no_config") or (path := find_config(Path.cwd())) is None:
         return None
-    from harness.addons.gate.stated_cluster import load_stated_cluster
+    from harness.project.stated_cluster import load_stated_cluster
 
     return load_stated_cluster(path, str(params.get("file") or params.get("procedure") or ""))
 

@@ -37,9 +37,10 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     Return an empty mapping if the cluster cannot be read, because completion cannot display errors. As in other
     commands, a real cluster must be identified by both context and UID. No command is executed in its pods.
     """
-    from harness.addons.pasted.reader import Text, read_cluster
-    from harness.cli.inputs.files import TextFiles
     from harness.cluster import CENTRAL
+    from harness.pasted.reader import read_cluster
+    from harness.pasted.transcript import Text
+    from harness.util.text_files import TextFiles
 
     # Read the whole command line from COMP_WORDS, because click omits the words after the cursor.
     line = split_arg_string(os.environ.get("COMP_WORDS", ""))

@@ -7,11 +7,6 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.addons.gate.baselines.read_files import hash_file
-from harness.addons.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
-from harness.addons.gate.config import CONFIG_FILE, GateConfig, Statement, find_config, load_config
-from harness.addons.gate.stated_cluster import StatedCluster, select_stated_cluster
-from harness.cli.inputs.files import display_name
 from harness.cli.inputs.paths import expand_directories
 from harness.cli.options.budget import parse_duration
 from harness.cli.options.values import ClusterOptions, OptionGroup, selected_versions
@@ -21,8 +16,13 @@ from harness.cli.output import (
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.gate.baselines.read_files import hash_file
+from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
+from harness.project.config import GateConfig, Statement, load_config
+from harness.project.find import CONFIG_FILE, find_config, list_config_directories
+from harness.project.stated_cluster import StatedCluster, select_stated_cluster
 from harness.report.uncopied_problems import format_uncopied
-from harness.util.project_file import list_config_directories
+from harness.util.text_files import display_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,7 +222,7 @@ def _with_default_releases(options: GateOptions) -> GateOptions:
 
 
 def _read_cluster(files: tuple[str, ...], overrides: ClusterOptions, stated: StatedCluster) -> ClusterSpec:
-    from harness.addons.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
+    from harness.pasted.cluster_spec import spec_from_files  # Imported lazily because the parsers load slowly.
 
     cluster = spec_from_files(expand_directories(files), overrides, lambda: stated.read_spec().versions)
     print_message(f"on: labs modeled on the cluster in {', '.join(map(display_name, files))}")

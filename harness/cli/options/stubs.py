@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from harness.addons.lab.stubs import Stub, use_stubs
+from harness.emulator.stubs import Stub, use_stubs
 
 stub_option = click.option(
     "--stub",
@@ -29,7 +29,7 @@ def load_stubs(values: Sequence[str], files: Iterable[str]) -> tuple[Stub, ...]:
     if not values:
         return ()
     # Imported lazily because it loads the lab.
-    from harness.addons.runbooks.stub_rules import check_stubbed_files, parse_stubs
+    from harness.runbooks.stub_rules import check_stubbed_files, parse_stubs
 
     stubs = parse_stubs(values)
     for path in filter(Path.is_file, map(Path, files)):

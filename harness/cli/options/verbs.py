@@ -16,7 +16,7 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand, SectionGroup
-from harness.cli.inputs.files import TextFiles, display_name, plan_as_json, reject_cluster_file
+from harness.cli.inputs.files import plan_as_json, reject_cluster_file
 from harness.cli.options.common import Decorator, file_names, procedure_options, recovery_options, removal_options
 from harness.cli.options.completion import complete_members, complete_non_members
 from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
@@ -28,6 +28,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest
+from harness.util.text_files import TextFiles, display_name
 
 VERB_OPTION = "--verb"
 """The option whose value, such as ``remove``, must not be mistaken for the verb."""

@@ -212,7 +212,7 @@ code=$?; rm -rf $d; exit $code
 
 A large database is converted from its file. If that fails, the server is asked only if it is disconnected from its
 cluster, because the script cannot tell whether quorum depends on a connected server. The last resort is the member's
-own file, which needs no memory. This text replaces ``@PRINT_BACKUP@`` in ``report/plan_functions/backup.sh``.
+own file, which needs no memory. This text replaces ``@PRINT_BACKUP@`` in ``export/functions/backup.sh``.
 """
 
 CHECK_CONVERSION = rf"""{LOAD}{CONVERT}cd "$1" || exit;

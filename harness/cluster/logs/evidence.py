@@ -7,7 +7,8 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from harness.cluster.logs.lines import Message, Severity, Subject
+from harness.cluster.logs.lines import Message, Subject
+from harness.cluster.logs.severity import Severity
 
 RECENT_SECONDS = 300.0
 """The age up to which a message counts as recent."""

@@ -13,8 +13,7 @@ from enum import Enum, auto
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.cluster.logs.severity import CERTIFICATE_ERROR, LEVEL, is_northd_line, rate_line
-from harness.cluster.logs.severity import Severity as Severity  # noqa: PLC0414
+from harness.cluster.logs.severity import CERTIFICATE_ERROR, LEVEL, Severity, is_northd_line, rate_line
 
 MAX_LINE_LENGTH = 2000
 """The maximum number of characters of a line that are inspected."""

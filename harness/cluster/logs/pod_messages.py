@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster.logs.lines import Message, Severity, shorten
+from harness.cluster.logs.lines import Message, shorten
+from harness.cluster.logs.severity import Severity
 
 _NORMAL_WAITING_REASONS = ("", "ContainerCreating", "PodInitializing", "CrashLoopBackOff")
 """The waiting reasons that do not indicate a cause. The last termination explains a CrashLoopBackOff."""

@@ -12,7 +12,7 @@ OVS_APP = "ovs"
 """The ``app`` label of the ovs-ovn pods."""
 
 # The protocol and the port come from the current value, so the script needs no knowledge of the installation.
-# report/plan_functions/recovery.sh has a copy.
+# export/functions/recovery.sh has a copy.
 _SCRIPT = (
     'old=$(ovs-vsctl --timeout=5 get Open_vSwitch . external_ids:ovn-remote | tr -d \\"); new=; '
     "case $old in tcp:* | ssl:*) ;; *) exit 1 ;; esac; "

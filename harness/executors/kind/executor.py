@@ -32,15 +32,7 @@ from harness.executor import Capability, Reply, Timing
 from harness.executors.call_reports import enable_call_reports
 from harness.executors.kind import lab_script
 from harness.executors.kind.faults import SUPPORTED_FAULTS, KindFaults
-from harness.executors.kind.lab_script import (
-    DEFAULT_NAME,
-    INSTALL_VARIABLE,
-    MAX_NODES,
-    SETUP_TIMEOUT,
-    cluster_name,
-    lab_directory,
-)
-from harness.executors.kind.requirements import LAB_SCRIPT, ROOT
+from harness.executors.kind.lab_script import MAX_NODES, cluster_name, lab_directory
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.api import ApiServerClient, connect
 from harness.executors.kube.executor import POLL_INTERVAL, KubernetesExecutor
@@ -48,22 +40,6 @@ from harness.executors.ovsdb import jsonrpc, run_directories
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock
 from harness.executors.ovsdb.jsonrpc import read_all_markers
-
-__all__ = [
-    "DEFAULT_NAME",
-    "INSTALL_VARIABLE",
-    "LAB_SCRIPT",
-    "MAX_NODES",
-    "ROOT",
-    "SETUP_TIMEOUT",
-    "KindExecutor",
-    "client_tls_context",
-    "cluster_name",
-    "lab_directory",
-    "make_kind_cluster",
-    "run_lab_script",
-    "unsupported_reason",
-]
 
 T = TypeVar("T")
 

@@ -11,9 +11,8 @@ from contextlib import suppress
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.executor import WaitTimeout
-from harness.executors.backend import Object
-from harness.executors.kube.api import FIELD_MANAGER, ApiRequestError
+from harness.errors import WaitTimeout
+from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.util.quoting import word
 

@@ -5,20 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 
 from harness.cluster import CENTRAL
-from harness.cluster.installation import SUPPORTED_MODE, Installation, hosted_control_plane_error, parse_installation
+from harness.cluster.installation import Installation, hosted_control_plane_error, parse_installation
 from harness.errors import BadInput, Refused
-from harness.executors.backend import Object
-from harness.executors.kube.api import ApiRequestError, ApiServerClient
-
-__all__ = [
-    "CANDIDATE_NAMESPACES",
-    "CENTRAL",
-    "SUPPORTED_MODE",
-    "Installation",
-    "find",
-    "identify",
-    "parse_installation",
-]
+from harness.executors.backend import ApiRequestError, Object
+from harness.executors.kube.api import ApiServerClient
 
 _NAME_SELECTOR = f"metadata.name={CENTRAL}"
 CANDIDATE_NAMESPACES = ("kube-system", "cozy-kubeovn", "kube-ovn")

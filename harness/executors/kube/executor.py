@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 
 from harness.cluster import (
+    CENTRAL,
     DATABASES,
     ClusterView,
     Database,
@@ -30,6 +31,7 @@ from harness.cluster.chassis import delete_command
 from harness.cluster.client_ports.probes import PortProbe
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.installation import Installation
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
 from harness.cluster.northd_lock import QUERY as NORTHD_QUERY
@@ -60,7 +62,6 @@ from harness.executors.kube import (
 )
 from harness.executors.kube._status_watch import Server, StatusWatch
 from harness.executors.kube.api import ApiServerClient, RemoteObjects, connect
-from harness.executors.kube.discovery import CENTRAL, Installation
 from harness.executors.kube.file_verifier import FileVerifier
 from harness.executors.kube.node_directory import NodeDirectories
 from harness.executors.kube.pod_exec import ContainerRef

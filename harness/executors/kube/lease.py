@@ -27,8 +27,8 @@ from harness.cluster import run_record
 from harness.cluster.kube_objects import parse_timestamp
 from harness.cluster.run_record import RunRecord, current_user
 from harness.errors import BadInput, Locked, StepFailed
-from harness.executors.backend import Object
-from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, ApiServerClient
+from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Object
+from harness.executors.kube.api import ApiServerClient
 from harness.util.quoting import word
 
 LEASE_NAME = run_record.LEASE

@@ -16,14 +16,14 @@ from harness.cluster.backups.restore_scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.file_problem import FileProblem, FileState
 from harness.cluster.file_reading import FileReading, database_for_file
+from harness.cluster.installation import Installation
 from harness.cluster.kube_objects import is_container_running
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
-from harness.executors.backend import Object
+from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Object
 from harness.executors.kube import pod_exec
 from harness.executors.kube._host_mounts import find_mount
-from harness.executors.kube.api import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, ApiServerClient
-from harness.executors.kube.discovery import Installation
+from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
 from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT

@@ -21,7 +21,9 @@ from urllib.parse import quote, urlencode
 from websocket import ABNF, WebSocket, WebSocketException, WebSocketTimeoutException
 
 from harness.cluster.exec_errors import is_container_stopped, is_kubelet_stopped
-from harness.executors.kube.api import ApiRequestError, ApiServerClient, one_line
+from harness.executors.backend import ApiRequestError
+from harness.executors.kube.api import ApiServerClient
+from harness.executors.kube.redaction import one_line
 
 STDIN, STDOUT, STDERR, STATUS = 0, 1, 2, 3
 PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io")

@@ -50,7 +50,6 @@ from harness.executors.ovsdb.netns import NamespaceNetwork
 from harness.executors.ovsdb.network import HostNetwork, LoopbackNetwork
 from harness.executors.ovsdb.ovn_central import Environment
 from harness.executors.ovsdb.raft_events import ClusterFileReader
-from harness.executors.ovsdb.requirements import describe_missing
 from harness.executors.ovsdb.spawner import Spawner, collect_output
 from harness.tape import Tape
 from harness.util.signals import block_signals
@@ -88,8 +87,6 @@ COMMAND_TIMEOUT = 10
 """The timeout for operator commands such as ovs-appctl, in real seconds."""
 
 OVS_DAEMONSET = "ovs-ovn"
-
-__all__ = ["OvsdbExecutor", "describe_missing"]
 
 _MIN_CONNECT_TIMEOUT = 1.0
 """The shortest timeout of a connection attempt, in real seconds. The time scale does not speed up a busy machine."""

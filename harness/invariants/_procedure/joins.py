@@ -8,8 +8,8 @@ from harness.cluster.runs.symptom import Symptom
 from harness.invariants._procedure.effects import kicked_host, kicks_stale_member
 from harness.invariants.actions import Ending, OperatorAction
 from harness.invariants.base import Grade, Invariant
+from harness.invariants.fault_history import FAULT_GRACE_SECONDS
 from harness.invariants.ghost_state import ServerHistory
-from harness.invariants.run_context import FAULT_GRACE_SECONDS
 
 
 class JoinSource(Invariant):

@@ -20,8 +20,8 @@ from harness.invariants._procedure.effects import (
 from harness.invariants._procedure.responsibility import UnnoticedFailures, is_loss_caused_by_fault, record_transfer
 from harness.invariants.actions import OperatorAction
 from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
+from harness.invariants.fault_history import FAULT_GRACE_SECONDS
 from harness.invariants.outages import ServerOutage, StopMethod, StopRequest
-from harness.invariants.run_context import FAULT_GRACE_SECONDS
 
 
 class QuorumMargin(Invariant):

@@ -17,13 +17,14 @@ from harness.cluster.logs.evidence import (
     is_unrelated_to_start,
     parse_certificate,
 )
-from harness.cluster.logs.lines import Message, Severity, Subject, add_handshake_peers, parse_log_line, shorten
+from harness.cluster.logs.lines import Message, Subject, add_handshake_peers, parse_log_line, shorten
+from harness.cluster.logs.severity import Severity
 from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.cluster.tls import is_tls_enabled
 from harness.errors import OvnswapError
 from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput, read_pods
 from harness.operations.verify.served_cluster import describe_empty_nb
-from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
 from harness.procedures.steps.client_ports import probe_members
 
 if TYPE_CHECKING:

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
 from harness.cluster.spec import ClusterSpec
-from harness.errors import Interrupted, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import Interrupted, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.plan import Plan
 from harness.procedures.steps import Step

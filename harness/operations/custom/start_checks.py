@@ -10,8 +10,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 from harness.cluster import ClusterView
+from harness.cluster.database_copy import FileInspector
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.invariants.write_outage import WriteOutage
 from harness.operations.custom.plan_simulation import CannotSimulate, simulate_plan
@@ -19,9 +21,8 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.python_preflight import add_preflight_checks
 from harness.procedures.planning.step_checks import FILES_KEPT, SIMULATION, STALL, STEP_ADDRESS
 from harness.procedures.planning.validation import QUORUM_FORECAST, check_quorum_forecast
-from harness.procedures.request import FileInspector, PlanRequest, build_plan, build_reference_plan
+from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.runner import Pace
-from harness.runner.runner import MEMBERSHIP_VERBS
 
 _OUTAGE = "without quorum, a database accepts no writes"
 

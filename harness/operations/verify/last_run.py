@@ -13,6 +13,7 @@ from harness.cluster.backups.loading import has_ovsdb_tool, read_records
 from harness.cluster.backups.repair import diagnose_loading
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.reversible import MEMBERSHIP_VERBS
 from harness.cluster.run_record import ABORTED, CONTINUED, RunRecord
 from harness.operations._unfinished_runs import (
     RunState,
@@ -20,10 +21,10 @@ from harness.operations._unfinished_runs import (
     classify_without_plan,
     find_changed_nodes,
     list_member_names,
+    resume_advice,
 )
-from harness.operations.history import describe_run, resume_advice, unfinished_change
+from harness.operations.history import describe_run, unfinished_change
 from harness.report.status import IncompleteChange
-from harness.runner.runner import MEMBERSHIP_VERBS
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, quote_path
 

@@ -7,14 +7,14 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Node, health, placement
-from harness.cluster.database_copy import candidate_nodes
+from harness.cluster.database_copy import FileInspector, candidate_nodes
 from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import OvnswapError
 from harness.procedures.diagnosis import node_lists
 from harness.procedures.plan import Plan
-from harness.procedures.request import FileInspector, PlanRequest, build_plan
+from harness.procedures.request import PlanRequest, build_plan
 
 OPTION_VARIANTS = ((False, False), (False, True), (True, False), (True, True))
 """The values of (``accept_stall``, ``reconcile``) with which a candidate plan is tried, in order."""

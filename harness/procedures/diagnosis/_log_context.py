@@ -9,7 +9,8 @@ from harness.cluster.addresses import host_of
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.logs.acceptance import RECENT_ERROR
 from harness.cluster.logs.evidence import Evidence
-from harness.cluster.logs.lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Severity, Subject
+from harness.cluster.logs.lines import CERTIFICATE_EXPIRED, SECOND_LEADER, Message, Subject
+from harness.cluster.logs.severity import Severity
 
 _ACCEPTED = "accepted with --accept-finding"
 

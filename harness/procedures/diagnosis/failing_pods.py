@@ -6,7 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Pod
 from harness.cluster.logs.evidence import MIN_LOOP_RESTARTS, Evidence
-from harness.cluster.logs.lines import Message, Severity, Subject, without_header
+from harness.cluster.logs.lines import Message, Subject, without_header
+from harness.cluster.logs.severity import Severity
 from harness.cluster.preflight import Advice, Cause, Check, OutputRequest, Quote
 from harness.procedures.advice.remedy import request_output
 from harness.procedures.diagnosis import advice_commands

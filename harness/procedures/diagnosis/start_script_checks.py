@@ -8,7 +8,7 @@ from harness.cluster import ClusterView
 from harness.cluster.kube_ovn_releases import keeps_kicked_pod_ready, omits_tls_keys
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.running_releases import find_central_releases, find_running_pods, find_template_releases
-from harness.procedures.diagnosis.conditions.tls import is_tls_enabled
+from harness.cluster.tls import is_tls_enabled
 from harness.procedures.steps.base import Step
 from harness.procedures.steps.raft import AwaitNotReady
 from harness.procedures.steps.repair import find_allowed_leaders

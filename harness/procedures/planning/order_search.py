@@ -14,35 +14,8 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from harness.procedures.planning._order import moves, rules
-from harness.procedures.planning._order.model import (
-    COMMAND,
-    JOIN,
-    KICK,
-    RESTART,
-    CommandKind,
-    MembershipChange,
-    ModelCommand,
-    ModelState,
-    ModelStep,
-    OrderCost,
-)
+from harness.procedures.planning._order.model import MembershipChange, ModelState, ModelStep, OrderCost
 from harness.util.state_search import Explorer
-
-__all__ = [
-    "COMMAND",
-    "JOIN",
-    "KICK",
-    "MAX_STATES",
-    "RESTART",
-    "CommandKind",
-    "ModelCommand",
-    "ModelState",
-    "ModelStep",
-    "OrderCost",
-    "OrderSearch",
-    "SearchResult",
-    "find_best_order",
-]
 
 MAX_STATES = 20_000
 """The maximum number of states to explore. Reaching it takes a few seconds."""

@@ -13,6 +13,9 @@ from harness.procedures.planning._order import from_view, kubernetes
 from harness.procedures.planning._order.model import (
     KICKS,
     NO_POD,
+    CommandKind,
+    ModelCommand,
+    ModelState,
     Template,
     get_addresses,
     get_planned_template,
@@ -21,14 +24,7 @@ from harness.procedures.planning._order.model import (
     members_of_either,
 )
 from harness.procedures.planning._order.node_sets import NO_NODES, NodeSet, contains, size, without
-from harness.procedures.planning.order_search import (
-    CommandKind,
-    ModelCommand,
-    ModelState,
-    OrderSearch,
-    SearchResult,
-    find_best_order,
-)
+from harness.procedures.planning.order_search import OrderSearch, SearchResult, find_best_order
 from harness.procedures.steps import Step
 
 STALE_MEMBER_SUFFIX = from_view.STALE_MEMBER_SUFFIX

@@ -23,8 +23,8 @@ from harness.procedures.recovery.plan_parts import (
     start_member,
 )
 from harness.procedures.repair import build_node_ips_steps, is_needed_for_quorum
+from harness.procedures.rules.queries import find_stale_entries
 from harness.procedures.steps import Step
-from harness.procedures.steps.repair import find_stale_entries
 
 
 def plan_rejoin(facts: RecoveryFacts, decision: Rejoin) -> Plan:

@@ -10,8 +10,9 @@ shows how to use the steps in your own procedure. ``ovnswap explain STEP`` print
 
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
+from harness.procedures.rules.base import Problem
 from harness.procedures.steps._reconnect import ReconnectAgents
-from harness.procedures.steps.base import PlanPhase, Problem, Step, from_dict
+from harness.procedures.steps.base import PlanPhase, Step, from_dict
 from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
 from harness.procedures.steps.command import RunCommand
 from harness.procedures.steps.compaction import CompactLog

@@ -11,8 +11,8 @@ from collections.abc import Callable
 
 from harness.cluster import DATABASES, ClusterView, Database, Pod, health, nb_leader
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected, is_transfer_safe
-from harness.errors import StepFailed
-from harness.executor import Executor, WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
+from harness.executor import Executor
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, transfer_leadership_away
 
 _MAX_REPEATS = 2

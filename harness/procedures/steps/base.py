@@ -18,8 +18,7 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.runs.symptom import HealthProblem
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
-from harness.procedures.rules.base import Guard, find_problem
-from harness.procedures.rules.base import Problem as Problem  # noqa: PLC0414
+from harness.procedures.rules.base import Guard, Problem, find_problem
 from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.procedures.steps.arguments import normalize_arguments
 from harness.procedures.steps.command_comments import StepCommand
@@ -103,7 +102,7 @@ class Step:
     only_if: ClassVar[str] = ""
     """The condition under which the operator runs the commands."""
     call: ClassVar[str] = ""
-    """The function in ``report/plan_functions/``, with arguments, that implements the step in an exported script."""
+    """The function in ``export/functions/``, with arguments, that implements the step in an exported script."""
     ends_itself: ClassVar[bool] = False
     """Whether the step is complete when its command exits, so that a script needs no function for it."""
     changed: ClassVar[str] = "PLAN-CHANGED"

@@ -8,7 +8,8 @@ from dataclasses import replace
 from harness.cluster import ClusterView
 from harness.cluster.client_ports.probes import PortProbe, PortState
 from harness.cluster.client_ports.problems import list_serving_members
-from harness.executor import Executor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Executor
 
 _RETRY_SECONDS = 60.0
 

@@ -19,7 +19,6 @@ from harness.cluster import (
     saved_fields,
 )
 from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
-from harness.cluster.names import COPY_DIRECTORY as COPY_DIRECTORY  # noqa: PLC0414
 from harness.cluster.names import get_chart_container
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
 from harness.procedures.steps.command_comments import (
@@ -38,7 +37,7 @@ LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\.
 _SERVER_DOWN = 'container not found|container.*not running|CONTAINER_EXITED|no running task|cannot connect to "'
 """Matches the errors of a status query if the container or its server is not running, but not if access failed.
 
-``is_down`` in ``report/plan_functions/backup.sh`` uses the same pattern.
+``is_down`` in ``export/functions/backup.sh`` uses the same pattern.
 """
 
 

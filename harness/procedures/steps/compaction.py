@@ -17,8 +17,8 @@ from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, Node
 from harness.cluster.addresses import host_of
 from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.timeouts import extend_timeout
-from harness.errors import Inconclusive, StepFailed
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import Inconclusive, StepFailed, WaitTimeout
+from harness.executor import Executor, Reply
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step
 from harness.procedures.steps.command_comments import CONDITION_PREFIX

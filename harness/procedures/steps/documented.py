@@ -13,12 +13,12 @@ from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload,
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.ovs_restart.unused_lists import is_unused
-from harness.errors import StepFailed
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
+from harness.executor import Executor, Reply
+from harness.procedures.rules.base import Problem
 from harness.procedures.steps import kubectl_ko, rollout_forecast
 from harness.procedures.steps.base import (
     PlanPhase,
-    Problem,
     Removal,
     ResourceAccess,
     Step,

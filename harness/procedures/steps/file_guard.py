@@ -8,11 +8,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.file_check import with_file_damage
 from harness.errors import StepFailed
 from harness.executor import Executor
-from harness.procedures.rules.files_intact import is_member_report
-from harness.procedures.rules.files_intact import require_intact_files as require_intact_files  # noqa: PLC0414
-from harness.procedures.rules.files_intact import require_leader_files as require_leader_files  # noqa: PLC0414
-from harness.procedures.rules.queries import is_running_member as is_running_member  # noqa: PLC0414
-from harness.procedures.rules.remaining_files import require_remaining_files as require_remaining_files  # noqa: PLC0414
+from harness.procedures.rules.files_intact import is_member_report, require_intact_files
 from harness.procedures.steps.warnings import report_warning
 
 

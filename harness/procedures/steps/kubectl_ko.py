@@ -13,7 +13,8 @@ from collections.abc import Callable
 
 from harness.cluster import ClusterView, Database, MemberStatus, Pod
 from harness.cluster.kube_ovn_releases import plugin_waits
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Executor, Reply
 
 LEADER_LABELS = ("nb", "sb", "northd")
 MAX_ATTEMPTS = 10

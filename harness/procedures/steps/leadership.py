@@ -13,13 +13,12 @@ from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_sb_stalled_by_lists, select_databases
 from harness.cluster.unqueried import describe_missing_leader
 from harness.executor import Executor
-from harness.procedures.rules.others_healthy import check_restart_keeps_quorum as check_restart_keeps_quorum  # noqa: PLC0414
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._polling import poll_for
 from harness.procedures.steps.base import Goal
 from harness.procedures.steps.command_comments import StepCommand
 from harness.procedures.steps.northd_handover import hand_over_before_stop
-from harness.procedures.steps.transfer import request_transfer as request_transfer  # noqa: PLC0414
+from harness.procedures.steps.transfer import request_transfer
 
 SETTLE_TIMEOUT = 120.0
 """The time, in seconds on the executor's clock, to wait for the outcome of a change to one pod.

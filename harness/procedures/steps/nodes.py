@@ -13,16 +13,15 @@ from harness.cluster.nb_leader import node_ips_of
 from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
 from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
 from harness.cluster.runs.symptom import HealthProblem
-from harness.errors import BadInput, StepFailed
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import BadInput, StepFailed, WaitTimeout
+from harness.executor import Executor, Reply
 from harness.procedures.rules import addresses_kept, member_files_kept, node_labeled
-from harness.procedures.rules.base import Guard
+from harness.procedures.rules.base import Guard, Problem
 from harness.procedures.rules.last_copy_kept import refuse_last_copy
-from harness.procedures.rules.queries import find_possible_memberships as find_possible_memberships  # noqa: PLC0414
-from harness.procedures.rules.queries import is_node_ready as is_node_ready  # noqa: PLC0414
+from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import command_lines
 from harness.procedures.steps._daemonset_commands import DaemonSetCommands
-from harness.procedures.steps.base import Goal, PlanPhase, Problem, Step, optional_field, require_node_arguments
+from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.file_guard import report_file_problems
 from harness.util.quoting import clean, word

@@ -11,10 +11,11 @@ from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.ports.router_ports import RouterPort
 from harness.cluster.ports.rows import PIN_OPTIONS
 from harness.cluster.ports.rules import SuspectPort
-from harness.errors import OvnswapError, StepFailed
-from harness.executor import Capability, Executor, Reply, RowAccess, WaitTimeout
+from harness.errors import OvnswapError, StepFailed, WaitTimeout
+from harness.executor import Capability, Executor, Reply, RowAccess
+from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Problem, Step
+from harness.procedures.steps.base import Step
 from harness.procedures.steps.port_client import PortClient
 from harness.procedures.steps.port_comparison import compare_ports, compare_router_ports, drop_vips_with_port
 from harness.util.phrases import count_noun

@@ -30,7 +30,7 @@ def project_views(steps: Iterable[Step], view: ClusterView) -> Iterator[ClusterV
 
 
 def make_pod_placeholder(node: str) -> Expression:
-    """Return a placeholder for the ovn-central pod on ``node``, which :mod:`harness.report.plan_commands` resolves."""
+    """Return a placeholder for the ovn-central pod on ``node``, which :mod:`harness.export.commands` resolves."""
     return Expression(f"\0{node}\0")
 
 

@@ -14,15 +14,17 @@ from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules import disk_space, kick_quorum
+from harness.procedures.rules.base import Problem
 from harness.procedures.rules.files_intact import require_leader_files
 from harness.procedures.rules.queries import is_running_member
 from harness.procedures.rules.remaining_files import require_remaining_files
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Goal, Problem, Removal, Step, optional_field
+from harness.procedures.steps.base import Goal, Removal, Step, optional_field
 from harness.procedures.steps.command_comments import CONDITION_PREFIX
-from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts, request_transfer
+from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.northd_handover import follow_leaders
 from harness.procedures.steps.projection import with_central_pods
+from harness.procedures.steps.transfer import request_transfer
 from harness.util.quoting import clean, word
 
 

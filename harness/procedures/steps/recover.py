@@ -19,7 +19,6 @@ from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules import recovery_needed, servers_stopped
-from harness.procedures.rules.recovery_needed import find_database_with_leader as find_database_with_leader  # noqa: PLC0414
 from harness.procedures.rules.servers_stopped import find_running_pod
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
@@ -27,8 +26,6 @@ from harness.procedures.steps.command_comments import CONDITION_PREFIX, Commente
 from harness.procedures.steps.documented import DeletePods
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside
-from harness.procedures.steps.restore import CompareBackup as CompareBackup  # noqa: PLC0414
-from harness.procedures.steps.restore import RestoreBackup as RestoreBackup  # noqa: PLC0414
 from harness.util.quoting import clean, word
 
 

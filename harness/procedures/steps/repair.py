@@ -19,16 +19,12 @@ from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.runs.symptom import HealthProblem
 from harness.cluster.unqueried import describe_missing_leader
 from harness.cluster.view import ServerEntry
-from harness.errors import StepFailed
-from harness.executor import Executor, Reply, WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
+from harness.executor import Executor, Reply
 from harness.procedures.rules import member_files_kept, repair_healthy
 from harness.procedures.rules.base import Guard
-from harness.procedures.rules.last_copy_kept import refuse_last_copy as refuse_last_copy  # noqa: PLC0414
-from harness.procedures.rules.queries import find_full_id
-from harness.procedures.rules.queries import find_healthy_server as find_healthy_server  # noqa: PLC0414
-from harness.procedures.rules.queries import find_stale_entries as find_stale_entries  # noqa: PLC0414
-from harness.procedures.rules.repair_healthy import check_other_members as check_other_members  # noqa: PLC0414
-from harness.procedures.rules.repair_healthy import check_removal_keeps_quorum as check_removal_keeps_quorum  # noqa: PLC0414
+from harness.procedures.rules.last_copy_kept import refuse_last_copy
+from harness.procedures.rules.queries import find_full_id, find_healthy_server, find_stale_entries
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
 from harness.procedures.steps.command_comments import CONDITION_PREFIX

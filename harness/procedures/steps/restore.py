@@ -24,8 +24,9 @@ from harness.cluster.backups.restore_scripts import NOT_SENT, REPLACE_ROWS, STAG
 from harness.cluster.backups.row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import Capability, Executor, Reply, RowAccess
+from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import PlanPhase, Problem, Step, require_node_arguments
+from harness.procedures.steps.base import PlanPhase, Step, require_node_arguments
 from harness.procedures.steps.command_comments import CommentedCommand, CommentKind, StepCommand
 from harness.util.quoting import clean, quote_path, word
 

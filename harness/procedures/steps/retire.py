@@ -15,10 +15,10 @@ from harness.cluster import CENTRAL, ClusterView, NodeFiles
 from harness.cluster.chassis import lookup_arguments
 from harness.executor import Capability, Executor, LabExecutor, Reply
 from harness.procedures.rules import retire_non_member
-from harness.procedures.rules.base import Guard
+from harness.procedures.rules.base import Guard, Problem
 from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import command_lines
-from harness.procedures.steps.base import Goal, Problem, Step, require_node_arguments
+from harness.procedures.steps.base import Goal, Step, require_node_arguments
 from harness.procedures.steps.manual import DeleteNode, Drain, require_node_commands
 from harness.util.quoting import clean, word
 

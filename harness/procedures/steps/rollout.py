@@ -34,8 +34,8 @@ from harness.cluster import (
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.runs.symptom import HealthProblem
-from harness.errors import OvnswapError, StepFailed
-from harness.executor import Executor, WaitTimeout
+from harness.errors import OvnswapError, StepFailed, WaitTimeout
+from harness.executor import Executor
 from harness.procedures.rules import (
     address_listed,
     disk_space,
@@ -46,13 +46,13 @@ from harness.procedures.rules import (
     resume_updated,
     scale_in_surplus,
 )
-from harness.procedures.rules.base import Guard, for_each, only_if
+from harness.procedures.rules.base import Guard, Problem, for_each, only_if
 from harness.procedures.rules.files_intact import require_intact_files
 from harness.procedures.rules.remaining_files import require_remaining_files
 from harness.procedures.rules.scale_in_surplus import build_surplus_test
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps._leader_check import recheck_leaders
-from harness.procedures.steps.base import PlanPhase, Problem, ResourceAccess, Step, optional_field
+from harness.procedures.steps.base import PlanPhase, ResourceAccess, Step, optional_field
 from harness.procedures.steps.command_comments import StepCommand
 from harness.procedures.steps.documented import Scale
 from harness.procedures.steps.leadership import (

@@ -12,7 +12,8 @@ from harness.cluster.file_check import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
 from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe
-from harness.executor import Executor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Executor
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.transfer import send_transfer
 from harness.procedures.stop.checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members

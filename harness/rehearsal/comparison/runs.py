@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, ClusterView, rollout_order
 from harness.cluster.faults import Fault
-from harness.errors import Interrupted, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import Interrupted, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.procedures.request import build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal._leaders import find_leaders, place_leaders
@@ -20,7 +20,8 @@ from harness.rehearsal.comparison import binding
 from harness.rehearsal.comparison.agreement import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.lab_setup import apply_initial_faults, open_lab
-from harness.rehearsal.single_run import RehearsalRun, RunSummary, Verdict
+from harness.rehearsal.single_run import RehearsalRun, RunSummary
+from harness.rehearsal.verdict import Verdict
 from harness.runner.recorder import RunRecorder
 
 LAB_ERRORS = (OvnswapError, WaitTimeout, OSError, subprocess.SubprocessError)

@@ -18,7 +18,7 @@ from harness.rehearsal.comparison.runs import Prediction, predict, simulate_step
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import NamedFault
 from harness.rehearsal.search import single_faults
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.verdict import Verdict
 
 T = TypeVar("T")
 

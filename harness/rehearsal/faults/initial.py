@@ -14,8 +14,8 @@ from functools import partial
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput
-from harness.executor import Capability, LabExecutor, WaitTimeout
+from harness.errors import BadInput, WaitTimeout
+from harness.executor import Capability, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS, GateOrder, NamedFault, node_fault
 from harness.rehearsal.old_files import LEADS, OLD_FILES, add_stopped_member

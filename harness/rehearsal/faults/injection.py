@@ -20,10 +20,10 @@ from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.recording import MarkKind
 from harness.cluster.runs.commands import require_command_log
-from harness.errors import BadInput, Inconclusive, StepFailed
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import BadInput, Inconclusive, StepFailed, WaitTimeout
+from harness.executor import MUTATING_METHODS, LabExecutor
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
-from harness.invariants.actions import AUTOMATION, MUTATING_METHODS
+from harness.invariants.actions import AUTOMATION
 from harness.procedures.plan import is_guarded
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand

@@ -14,8 +14,8 @@ from typing import TypeVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Workload, health
 from harness.cluster.addresses import host_of
-from harness.errors import NothingToDo, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import NothingToDo, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.procedures.plan import Plan
 from harness.runner import Pace, Progress, Runner
 from harness.runner.executor_wrapper import ExecutorWrapper

@@ -12,7 +12,8 @@ from typing import TypeVar
 from harness.cluster import DATABASES, health
 from harness.cluster.forecast import Standing
 from harness.cluster.runs.actual_state import with_lab_reports
-from harness.executor import Capability, LabExecutor, WaitTimeout
+from harness.errors import WaitTimeout
+from harness.executor import Capability, LabExecutor
 
 T = TypeVar("T")
 

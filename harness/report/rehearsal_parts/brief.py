@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from harness.invariants.liveness import MAX_STALL_SECONDS
-from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.verdict import Verdict
 from harness.report.wording import format_violation
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean

@@ -11,7 +11,7 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.single_run import RunSummary
 from harness.report.page import Table
 from harness.report.page.document import PageSection
-from harness.report.plan_markdown import format_rollback, format_workload_impact
+from harness.report.plan_impact import format_rollback, format_workload_impact
 from harness.report.plan_text import format_ranges, format_tolerance
 from harness.report.rehearsal_plan import step_rows
 from harness.util.durations import format_clock_with_hours, format_minutes

@@ -9,7 +9,7 @@ from harness.procedures.steps import RunCommand, Step
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.cell_results import WORST_FIRST, CellResults
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.report.page.grid import Grid, GridCell, GridRow
 from harness.report.rehearsal_parts.results import OUTCOME_NAMES, describe_planned_fault
 from harness.report.rehearsal_text import replay_command

@@ -5,8 +5,9 @@ from __future__ import annotations
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
-from harness.rehearsal.single_run import RETRY_DELAY, RunSummary, Verdict
+from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
 from harness.rehearsal.statistics import WorstValue
+from harness.rehearsal.verdict import Verdict
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_text import (

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from harness.cluster.preflight import WARN
 from harness.procedures.plan import Plan
 from harness.rehearsal.campaign import Rehearsal
-from harness.rehearsal.single_run import Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.report.page import Table
 from harness.report.page.document import PageSection
 from harness.report.rehearsal_parts.exposure_text import exposure_facts

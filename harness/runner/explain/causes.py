@@ -13,9 +13,9 @@ from harness.cluster.runs.pod_stops import PodStop, StopReason
 from harness.cluster.runs.quorum import QuorumSample
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
+from harness.invariants._procedure.effects import kicked_host
 from harness.invariants.actions import STOP_SERVERS
 from harness.invariants.fault_history import FaultHistory
-from harness.invariants.procedure import kicked_host
 from harness.runner.explain import remedies
 from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.stalls import Stall

@@ -16,14 +16,17 @@ from harness.cluster.runs.pod_stops import CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
 from harness.errors import Refused, WaitTimeout
 from harness.invariants import Violation
+from harness.invariants._procedure.end_state import SameMembers
+from harness.invariants._procedure.kicks import KickConfirmed
+from harness.invariants._procedure.quorum import QuorumMargin, WorstMargin
 from harness.invariants.base import (
+    Damage,
     Reason,
     SetBy,
     find_invariant_id,
     find_setter,
 )
-from harness.invariants.damage import Damage, rate_damage
-from harness.invariants.procedure import KickConfirmed, QuorumMargin, SameMembers, WorstMargin
+from harness.invariants.damage import rate_damage
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.custom.pending_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd

@@ -17,8 +17,8 @@ from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.transfer_risk import is_release_known_to_be_affected
 from harness.executor import Capability
 from harness.invariants import Monitor
+from harness.invariants._procedure.quorum import WorstMargin
 from harness.invariants.ghost_state import ServerHistory
-from harness.invariants.procedure import WorstMargin
 from harness.invariants.raft import ElectionSafety, LeaderCompleteness, OneClusterId, QuorumOverlap
 from harness.invariants.raft_anomalies import RaftAnomaly
 from harness.procedures.diagnosis.conditions.installation import OVS_BUGS, is_affected

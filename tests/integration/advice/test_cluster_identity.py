@@ -11,12 +11,12 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script, required_functions
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.initial import inject_initial_faults
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script, required_functions
 from harness.tape import Tape
 from tests.support.cli import SIM, ovnswap
 from tests.support.truth.console import ShellResult

@@ -12,12 +12,12 @@ import pytest
 from harness.cluster import ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.export.commands import step_command_lines
+from harness.export.script import render_script
 from harness.procedures.plan import Plan
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup
-from harness.report.plan_commands import step_command_lines
-from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.truth.console import ShellResult

@@ -8,8 +8,9 @@ from contextlib import closing
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from harness.tape import Tape
 from tests.support.truth.advice_search import run_search_case

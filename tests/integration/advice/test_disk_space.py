@@ -11,12 +11,12 @@ from harness.cluster import Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.logs.acceptance import parse_acceptance
 from harness.errors import ExitCode
+from harness.export.commands import step_commands
+from harness.export.script import required_functions, variable_assignments
 from harness.procedures import steps
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules import disk_space
-from harness.report.plan_commands import step_commands
-from harness.report.plan_script import required_functions, variable_assignments
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.operations.operators import Operators

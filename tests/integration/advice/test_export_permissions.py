@@ -12,9 +12,9 @@ from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.commands import step_commands
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_commands import step_commands
-from harness.report.plan_script import render_script
 from tests.support.backups import write_backup
 from tests.support.export_requests import find_requests, list_granted
 from tests.support.truth.console import ShellResult

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from ci.searches.state import SearchCase
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Fact, Versions, health
 from harness.cluster.spec import ClusterSpec
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.request import PlanRequest, build_plan
 from harness.tape import Tape
 from tests.support.truth.console import run_command

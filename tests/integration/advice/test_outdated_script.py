@@ -10,9 +10,9 @@ import pytest
 
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
 from harness.runner import run
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import RECENT

@@ -13,9 +13,10 @@ import pytest
 
 from ci.searches.state import SearchCase
 from fake_kube import leader_checker
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.preflight import REFUSED
 from harness.errors import BadInput
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import diagnosis
 from tests.support.known_failures import KnownFailure, stored_cases
 from tests.support.paths import ROOT

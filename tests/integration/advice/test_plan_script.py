@@ -16,9 +16,9 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import lease
+from harness.export.script import render_script, required_functions
 from harness.operations.history import unfinished_change
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script, required_functions
 from harness.tape import Tape
 from tests.support.truth import terminal
 from tests.support.truth.lab import Lab

@@ -11,12 +11,12 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES, Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script, required_functions, step_calls, variable_assignments
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Step
 from harness.rehearsal.faults.initial import inject_initial_faults
-from harness.report.plan_script import render_script, required_functions, step_calls, variable_assignments
 from harness.runner import Runner
 from harness.tape import Tape
 from tests.support.truth.lab import Lab

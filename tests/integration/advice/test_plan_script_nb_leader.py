@@ -9,8 +9,8 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster import CENTRAL, Database
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_script import run

@@ -21,10 +21,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, StepFailed
 from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands
+from harness.export.markdown import render_runbook
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RestartOutdated
-from harness.report.plan_markdown import render_runbook
 from harness.runner import Progress, run
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import connect_kube_executor

@@ -17,9 +17,9 @@ import pytest
 from harness.cli.commands import guide
 from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures.steps import RollNextPod
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.rehearsal_parts.change import build_rollback_section
 from harness.tape import Tape
 from tests.support.operations.operators import Operators

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from harness.cluster.faults import Fault, FaultKind
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures.steps import Remove, RollNextPod
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from tests.support.operations.operators import Operators
 from tests.support.safety_rules.routes import follow_runbook, run_runbook, run_script
 from tests.support.truth import rollbacks

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.exports.shell import ExportShell
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
+from harness.runbooks.execution.exports.shell import ExportShell
 from harness.tape import Tape
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.truth import plan_script, routes

@@ -19,16 +19,17 @@ from harness.cli import change_output
 from harness.cluster import DATABASES, Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.operations import execution
 from harness.operations.execution import RunTarget
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded, safety_rules, steps
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.procedures.rules.base import NotEnforced
+from harness.procedures.safety_rules import RULES, Route
 from harness.procedures.steps import AwaitInOrder
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.run_live import Reporter
 from harness.runner import Pace, Progress, Runner
 from harness.runner.journal import FileJournal

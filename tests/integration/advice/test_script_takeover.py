@@ -14,9 +14,9 @@ from harness.cluster import CENTRAL, run_record
 from harness.cluster.run_record import RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.export.script import render_script
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.operators import LEASE, Operators

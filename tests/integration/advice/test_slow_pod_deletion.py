@@ -12,8 +12,8 @@ import pytest
 from fake_kube import timers
 from harness.cluster import CENTRAL, DATABASES, Versions, health, rollout_order
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
 from harness.runner import Runner
 from harness.tape import Edit, Tape
 from tests.support.truth import plan_script

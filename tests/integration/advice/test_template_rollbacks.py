@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import MakeRoom, ResumeRollout, RollNextPod, SetEnv
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from tests.support.operations.operators import Operators
 from tests.support.safety_rules.routes import OPERATORS, Task, follow_runbook, run_runbook, run_script, run_with_runner
 from tests.support.truth import rollbacks

@@ -14,10 +14,11 @@ import pytest
 import yaml
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import guarded
 from harness.procedures.remedies import diagnose
 from harness.procedures.steps import Label, SetEnv, Unlabel

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.pasted.collect import node_script
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import NodeFiles
 from harness.cluster.file_problem import FileState
 from harness.cluster.file_source import FileSource
 from harness.errors import BadInput
+from harness.pasted.collect import node_script
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.recover import recover
 from tests.support.pasted.node_output import add_checksum
 from tests.support.raft_records import LEFT_NOTE

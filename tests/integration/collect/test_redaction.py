@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.collect import redact, script
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.collect import redact, script
 from tests.support.cli import error_message, ovnswap
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl
 from tests.support.messages import mentions

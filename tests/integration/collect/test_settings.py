@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.workload_settings import WorkloadSettings
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 
 pytestmark = pytest.mark.slow

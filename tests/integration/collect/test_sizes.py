@@ -12,14 +12,15 @@ from hypothesis import strategies as st
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.pasted.collect import script
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Database, sizes
 from harness.cluster.northd_probe import parse_interval
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, read_memory_limit
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.collect import script
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.diagnosis.conditions.size import detect_short_northd_probe
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.lab.session import needs_kubectl, start_lab

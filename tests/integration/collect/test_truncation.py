@@ -13,12 +13,13 @@ from contextlib import closing
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.collect import redact
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, Refused
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.collect import redact
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.diagnosis import findings
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl

@@ -11,11 +11,12 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted.collect import collection_time, is_cluster_file, redact, script
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.collect import collection_time, is_cluster_file, redact, script
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.cli import PAGE, error_of, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.collect.wrappings import WRAPPINGS, choose_wrappings, wrap

@@ -14,8 +14,8 @@ from fake_raft.file import Schema, read
 from fake_raft.file_contents import replay
 from fake_raft.file_loading import load
 from fake_raft.file_standalone import copy_entries, find_gap
-from harness.addons.lab.shell.filesystem import is_loaded_completely, parse_standalone, to_standalone
 from harness.executors.sim import database_files
+from harness.shell.filesystem import is_loaded_completely, parse_standalone, to_standalone
 from tests.support.conformance.ovs_installations import Installation
 from tests.support.conformance.raft_backends import NAME, FakeRaftBackend, RealRaftBackend, SyntheticNames
 

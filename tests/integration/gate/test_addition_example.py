@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate._scripts.explanation import explain_script_failure
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
+from harness.gate._scripts.explanation import explain_script_failure
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.runner.explain import remedies
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox

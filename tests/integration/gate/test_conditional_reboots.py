@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.runbooks.execution import script_run
-from harness.addons.runbooks.reader import infer_clusters
-from harness.addons.runbooks.unreached import find_changing_commands
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.runbooks.execution import script_run
+from harness.runbooks.reader import infer_clusters
+from harness.runbooks.unreached import find_changing_commands
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 

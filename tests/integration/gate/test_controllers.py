@@ -15,9 +15,15 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.controllers import campaign, single_run
-from harness.addons.controllers.campaign import EventResults
-from harness.addons.controllers.single_run import (
+from harness.cluster.spec import ClusterSpec
+from harness.emulator import machine_events
+from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.machine_events import keeps_quorum
+from harness.emulator.sandbox import bubblewrap
+from harness.errors import BadInput
+from harness.gate.controllers import campaign, single_run
+from harness.gate.controllers.campaign import EventResults
+from harness.gate.controllers.single_run import (
     Controller,
     ControllerFailure,
     ControllerFault,
@@ -25,12 +31,6 @@ from harness.addons.controllers.single_run import (
     enumerate_controller_faults,
     run_controller,
 )
-from harness.addons.lab import machine_events
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.machine_events import keeps_quorum
-from harness.addons.lab.sandbox import bubblewrap
-from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput
 from harness.util.signals import StopFlag
 from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import needs_kubectl

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.runbooks.execution.script_run import INTERPRETED, run_script
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.report._stored_values import STORED_VALUES_ASSUMPTION
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.gate.report._stored_values import STORED_VALUES_ASSUMPTION
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -16,10 +16,10 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.script_campaign import build_script_case
-from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.gate.script_campaign import build_script_case
+from harness.runbooks.execution import script_run
 from tests.support.paths import RUNBOOKS_DIR
 
 NODE = "kube-ovn-control-plane3"

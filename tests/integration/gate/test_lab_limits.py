@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.script_campaign import require_lab_dependencies
-from harness.addons.gate.subject import Subject
-from harness.addons.runbooks.execution.script_run import ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.gate.script_campaign import require_lab_dependencies
+from harness.gate.subject import Subject
+from harness.runbooks.execution.script_run import ScriptRun, run_script
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions
 

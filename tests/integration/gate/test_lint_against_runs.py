@@ -15,12 +15,12 @@ from typing import NamedTuple
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.execution import script_run
-from harness.addons.runbooks.lint import ERROR
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox import bubblewrap
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks import reader
+from harness.runbooks.execution import program, script_run
+from harness.runbooks.lint import ERROR
 from tests.support.gate import lint_parsable_parts
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR
@@ -52,7 +52,7 @@ def test_harmful_script_always_has_lint_error(tmp_path: Path, search) -> None:
     path = tmp_path / name
     path.write_text(script, encoding="utf-8")
     run = script_run.run_script(
-        path, script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+        path, program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
     )
     data = path.read_bytes()
     clean = bool(reader.infer_clusters(data, name)) and all(
@@ -118,7 +118,7 @@ def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monke
     text = re.sub("NODE_IPS=192.168.70.4[^;]*", CORRECT_NODE_IPS, (RUNBOOKS / mistake.name).read_text(encoding="utf-8"))
     path = tmp_path / mistake.name
     path.write_text(text, encoding="utf-8")
-    spec = script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
+    spec = program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1))
     assert [
         finding.rule for finding in lint_parsable_parts(path.read_bytes(), mistake.name) if finding.level == ERROR
     ] == []

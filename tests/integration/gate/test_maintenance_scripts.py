@@ -10,10 +10,10 @@ import sys
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.runbooks.execution import script_run
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution import script_run
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import start_lab

@@ -9,12 +9,12 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
-from harness.addons.runbooks.execution.program import infer_program_cluster
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
-from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.rehearsal.case import PlannedFault
+from harness.runbooks.execution.program import infer_program_cluster
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
+from harness.runbooks.execution_method import format_execution_method
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

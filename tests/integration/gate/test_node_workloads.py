@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from fake_kube.objects import Object
-from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
+from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -8,10 +8,11 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks.execution.program import find_called_files, find_named_nodes, infer_program_cluster
-from harness.addons.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox import bubblewrap
+from harness.runbooks.execution.program import find_named_nodes, infer_program_cluster
+from harness.runbooks.formats.embedded_scripts import extract_embedded_script
+from harness.runbooks.formats.source_file import find_called_files
 from tests.support.cli import ovnswap
 from tests.support.lab.session import needs_kubectl
 from tests.support.paths import RUNBOOKS_DIR

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate._scripts.backups import check_backups
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster.spec import ClusterSpec
+from harness.gate._scripts.backups import check_backups
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.sandbox import program_paths
-from harness.addons.runbooks.execution.script_run import SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox import program_paths
 from harness.errors import ExitCode
+from harness.runbooks.execution.script_run import SANDBOX, run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -15,22 +15,22 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
-from harness.addons.gate import script_stages
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.result import GateResult, StageResult, compute_metrics
-from harness.addons.gate.script_campaign import check_missing_timeout
-from harness.addons.gate.subject import Subject
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.lab.sandbox.unsupported import assess_unsupported
-from harness.addons.runbooks.execution import script_run
-from harness.addons.runbooks.execution_method import format_execution_method
 from harness.cli.inputs import programs
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.sandbox import bubblewrap
+from harness.emulator.sandbox.unsupported import assess_unsupported
 from harness.errors import BadInput
+from harness.gate import script_stages
+from harness.gate.result import GateResult, StageResult, compute_metrics
+from harness.gate.script_campaign import check_missing_timeout
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject
 from harness.invariants.base import Violation
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution import script_run
+from harness.runbooks.execution_method import format_execution_method
 from tests.support.cli import error_message, ovnswap
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
 from tests.support.lab.session import has_ansible_kubernetes_collection, needs_kubectl

@@ -7,11 +7,11 @@ import shlex
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
-from harness.addons.runbooks.execution import script_run
-from harness.addons.runbooks.execution_method import format_execution_method
-from harness.addons.runbooks.reader import InferredCluster
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault
+from harness.runbooks.execution import program, script_run
+from harness.runbooks.execution_method import format_execution_method
+from harness.runbooks.infer_cluster import InferredCluster
 from tests.support.cli import ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
@@ -44,7 +44,7 @@ def run_gate(path, *options):
 
 
 def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=script_run.INTERPRETED):
-    cluster = script_run.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
+    cluster = program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
     return script_run.run_script(path, cluster, [PlannedFault.parse(fault)], execution_method=method)
 
 

@@ -6,10 +6,10 @@ import re
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.script_campaign import lint_script_run
-from harness.addons.gate.subject import Subject
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster.spec import ClusterSpec
+from harness.gate.script_campaign import lint_script_run
+from harness.gate.subject import Subject
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate import lint_parsable_parts
 from tests.support.paths import RUNBOOKS_DIR

@@ -5,11 +5,11 @@ import json
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.slow
 SIGNAL_AT_SCRIPT_START = """
 import os, signal, sys
 from pathlib import Path
-from harness.addons.lab.sandbox.bubblewrap import Sandbox
-from harness.addons.runbooks.execution.script_run import SANDBOX, run_script
+from harness.emulator.sandbox.bubblewrap import Sandbox
+from harness.runbooks.execution.script_run import SANDBOX, run_script
 from harness.cluster.spec import ClusterSpec
 
 def signal_and_start(sandbox, start=Sandbox.start_script):

@@ -7,14 +7,14 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.script_campaign import SCRIPT_REQUEST, require_lab_dependencies
-from harness.addons.gate.subject import Subject
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
+from harness.gate.script_campaign import SCRIPT_REQUEST, require_lab_dependencies
+from harness.gate.subject import Subject
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import Verdict
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions

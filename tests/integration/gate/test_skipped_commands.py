@@ -10,10 +10,10 @@ from xml.etree import ElementTree
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.baselines.approvals import APPROVALS_FILE
-from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.gate.baselines.read_files import APPROVALS_FILE
+from harness.runbooks.execution.program import infer_program_cluster
 from tests.support.cli import PAGE, ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import labeled

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.pasted.cluster_spec import spec_from_files
-from harness.addons.pasted.uncopied import INCOMPLETE_CHANGE
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted.cluster_spec import spec_from_files
+from harness.pasted.uncopied import INCOMPLETE_CHANGE
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Kick
 from harness.report.uncopied_problems import UNCOPIED_LABEL

@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.pasted.collect import script
-from harness.executors.kind.executor import KindExecutor, lab_directory
+from harness.executors.kind.executor import KindExecutor
+from harness.executors.kind.lab_script import lab_directory
+from harness.pasted.collect import script
 from tests.support.kind.operators import Operator
 
 pytestmark = [pytest.mark.slow, pytest.mark.ovn(backends=["kind"]), pytest.mark.timeout(900)]

@@ -18,8 +18,8 @@ from harness.cluster import CENTRAL
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.executors.backend import ApiRequestError
 from harness.executors.kind.executor import KindExecutor, run_lab_script
-from harness.executors.kube.api import ApiRequestError
 from tests.support.kind.installation import SPEC, is_settled
 from tests.support.kind.objects import objects
 from tests.support.kind.operators import Operator, cli_environment

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
+from harness.emulator.sandbox import bubblewrap
+from harness.runbooks.execution import script_run
 from tests.support.lab.kubectl_commands import FIRST_POD, GROUPS, KUBECTL, NB_SOCKET, KubectlCase
 from tests.support.lab.session import needs_kubectl
 

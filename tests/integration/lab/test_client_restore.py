@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube.objects import LabObjects
-from harness.addons.lab.nodes.containers import Containers
-from harness.addons.lab.protocols import LabCluster
-from harness.addons.lab.shell.interpreter import Streams, read_nothing
 from harness.cluster import CENTRAL, Database
 from harness.cluster.backups.copy_scripts import as_one_line
 from harness.cluster.backups.restore_scripts import REPLACE_ROWS
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.clock import LabClock
+from harness.emulator.kube.objects import LabObjects
+from harness.emulator.nodes.containers import Containers
+from harness.emulator.protocols import LabCluster
 from harness.errors import BadInput, ExitCode
+from harness.shell.interpreter import Streams, read_nothing
 from tests.support.backups import create_backup
 from tests.support.cli import error_of, ovnswap
 

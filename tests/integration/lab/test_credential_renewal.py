@@ -161,7 +161,7 @@ def test_service_account_token_is_renewed_in_cluster(setup: Setup, monkeypatch: 
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(setup.lab.server.port))
     setup.write("ca.crt", setup.lab.kubeconfig.with_suffix(".crt").read_bytes())
     setup.write("token", "revoked")
-    client = api.ApiServerClient(api.connect(None, api.IN_CLUSTER), patience=0.0)
+    client = api.ApiServerClient(api.connect(None, kubeconfig.IN_CLUSTER), patience=0.0)
     setup.write("token", setup.token("pod"))
     assert setup.run_exec(client).ok
 

@@ -9,13 +9,13 @@ from contextlib import closing
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab import machine_events, practice_report
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.machine_events import Infrastructure
-from harness.addons.lab.practice import PracticeSession
 from harness.cluster import CENTRAL, DATABASES, health
 from harness.cluster.spec import ClusterSpec
+from harness.emulator import machine_events, practice_report
+from harness.emulator.clock import LabClock
+from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.machine_events import Infrastructure
+from harness.emulator.practice import PracticeSession
 from harness.errors import BadInput
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.tape import Tape

@@ -15,8 +15,8 @@ from fake_kube.objects import uid
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health
 from harness.errors import Locked, StepFailed
 from harness.executors import kube
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import executor as kube_executor
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT, assert_recovery_succeeds

@@ -24,7 +24,7 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from harness.addons.lab.server.rbac import MASTERS
+from harness.emulator.server.rbac import MASTERS
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.lab.gateways import LOOPBACK

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks.execution import script_run
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
+from harness.emulator.sandbox import bubblewrap
 from harness.executors import create, kube
+from harness.export.commands import step_commands
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_commands import step_commands
+from harness.runbooks.execution import script_run
 from tests.support.lab.session import Lab, needs_kubectl
 
 pytestmark = pytest.mark.slow

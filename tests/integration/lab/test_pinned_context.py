@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.server.app import ApiServer
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.server.app import ApiServer
 from harness.executors import create
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from tests.support.lab.session import needs_kubectl
 from tests.support.truth.two_clusters import create_other_lab, read_uid
 

@@ -12,11 +12,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab import client, practice_report
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession, prepare
 from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
+from harness.emulator import client, practice_report
+from harness.emulator.clock import LabClock
+from harness.emulator.nodes.backends import prepare
+from harness.emulator.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.report.page import render

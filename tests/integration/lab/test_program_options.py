@@ -16,15 +16,16 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from fake_kube.objects import uid
 from harness import ClusterSpec, create_cluster
-from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import ScriptClock
-from harness.addons.lab.nodes.backends import prepare
-from harness.addons.lab.nodes.containers import NODE_SHELL_NAMESPACE
-from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
-from harness.addons.lab.shell.filesystem import as_bytes
-from harness.addons.lab.shell.interpreter import Ended, Input, Streams, Unknown
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
 from harness.cluster import CENTRAL, DATABASES, Database
+from harness.emulator.change_log import ChangeLog
+from harness.emulator.clock import ScriptClock
+from harness.emulator.nodes.backends import prepare
+from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE
+from harness.emulator.operator_shell import OperatorShell, run_to_completion
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.shell.errors import Unknown
+from harness.shell.filesystem import as_bytes
+from harness.shell.interpreter import Ended, Input, Streams
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.cmdline.helm.command import parse_helm_command
-from harness.addons.cmdline.helm.options import OPTIONS, SHORT_OPTIONS, Support
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster.spec import TODAY, ClusterSpec
+from harness.emulator.helm.command import parse_helm_command
+from harness.emulator.helm.options import OPTIONS, SHORT_OPTIONS, Support
+from harness.runbooks.execution.script_run import run_script
 from tests.support.helm import REAL_HELM
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import SPEED, Lab, start_lab

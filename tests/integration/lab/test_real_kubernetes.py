@@ -21,8 +21,8 @@ import pytest
 import yaml
 
 from fake_kube import resources
-from harness.addons.lab.kube import jsonpath, schemas
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kube import jsonpath, schemas
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import SPEC, start_lab
 

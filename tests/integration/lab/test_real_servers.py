@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.lab.practice import PracticeSession
 from harness.cluster import Database
+from harness.emulator.practice import PracticeSession
 from harness.errors import BadInput
 from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import Lab, needs_kubectl, start_lab

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox import bubblewrap
 from harness.executors import create
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_script import render_script
+from harness.runbooks.execution import script_run
 from tests.support.lab.session import needs_kubectl
 
 pytestmark = pytest.mark.slow

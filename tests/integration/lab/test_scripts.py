@@ -12,13 +12,14 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.runbooks.execution import script_run
-from harness.addons.runbooks.execution.program import runbook_to_script
-from harness.addons.runbooks.formats.source_file import interpreter_command
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox import bubblewrap
 from harness.errors import BadInput
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution import program as execution_program
+from harness.runbooks.execution import script_run
+from harness.runbooks.execution.program import runbook_to_script
+from harness.runbooks.formats.source_file import interpreter_command
 from tests.support.cli import error_message, ovnswap
 from tests.support.lab.session import has_ansible_kubernetes_collection, needs_kubectl
 from tests.support.messages import mentions
@@ -130,10 +131,10 @@ def test_document_is_converted_to_script_for_inferred_cluster(tmp_path: Path) ->
     assert [line.split()[0] for _, line in commands[1::2]] == ["kubectl", "kubectl", "kubectl", "rm", "kubectl"]
     assert all(line.startswith("export OVNSWAP_LAB_HERE=b;") for _, line in commands[::2])
     assert all(DOCUMENT.splitlines()[number - 1].endswith(line) for number, line in commands[1::2])
-    spec = script_run.infer_program_cluster(document, SPEC)
+    spec = execution_program.infer_program_cluster(document, SPEC)
     assert {entry.begins for entry in spec.ids} == {"d64b", "e9f7"}
-    assert script_run.infer_program_cluster(document, spec) is spec
-    assert script_run.infer_program_cluster(write_script(tmp_path, "kubectl get node\n"), SPEC) is SPEC
+    assert execution_program.infer_program_cluster(document, spec) is spec
+    assert execution_program.infer_program_cluster(write_script(tmp_path, "kubectl get node\n"), SPEC) is SPEC
 
 
 @sampled
@@ -144,7 +145,7 @@ def test_document_is_converted_to_script_for_inferred_cluster(tmp_path: Path) ->
 )
 def test_script_gets_same_verdict_in_sandbox_and_in_rehearsal(name: str, is_correct: bool) -> None:
     path = LITERAL / f"{name}.sh"
-    run = script_run.run_script(path, script_run.infer_program_cluster(path, SPEC))
+    run = script_run.run_script(path, execution_program.infer_program_cluster(path, SPEC))
     assert (not run.failures) == is_correct, run.output
     rehearsal = ovnswap("rehearse", str(path), "--no-faults")
     assert (rehearsal.exit_code == 0) == is_correct, rehearsal.output
@@ -201,7 +202,7 @@ def test_document_without_commands_is_rejected() -> None:
 def test_document_commands_run_in_sandbox(tmp_path: Path) -> None:
     """The document's server IDs and ``kubectl ko`` must work, and node commands must run on the node."""
     document = write_script(tmp_path, DOCUMENT, "page.md")
-    run = script_run.run_script(document, script_run.infer_program_cluster(document, SPEC))
+    run = script_run.run_script(document, execution_program.infer_program_cluster(document, SPEC))
     assert run.output.splitlines()[:2] == ["started removal"] * 2
     assert "exec in kube-ovn-control-plane2: sh -c rm -rf /etc/origin/ovn" in [entry.what for entry in run.changes]
     assert run.code == 0, "a final grep without a match must not fail the document"
@@ -309,18 +310,18 @@ def test_initial_fault_is_validated_against_inferred_nodes(tmp_path: Path) -> No
     ],
 )
 def test_inferred_cluster_has_nodes_named_in_program(name: str, text: str, tmp_path: Path) -> None:
-    assert "cp5" in script_run.infer_program_cluster(write_script(tmp_path, text, name), SPEC).node_names()
+    assert "cp5" in execution_program.infer_program_cluster(write_script(tmp_path, text, name), SPEC).node_names()
 
 
 def test_inferred_cluster_has_removed_node_as_member_and_added_node_as_spare(tmp_path: Path) -> None:
     text = (
         "kubectl label node new kube-ovn/role=master\nkubectl ko nb kick 1a2b\nkubectl label node old kube-ovn/role-\n"
     )
-    spec = script_run.infer_program_cluster(write_script(tmp_path, text), SPEC)
+    spec = execution_program.infer_program_cluster(write_script(tmp_path, text), SPEC)
     assert "old" in spec.node_names()[: spec.members]
     assert "new" in spec.node_names()[spec.members :]
 
 
 @pytest.mark.parametrize("text", ["import os\nos.listdir()", "def broken(:", "x = [1, 'kubectl']"])
 def test_program_without_node_names_gets_default_cluster(text: str, tmp_path: Path) -> None:
-    assert script_run.infer_program_cluster(write_script(tmp_path, text, "x.py"), SPEC) is SPEC
+    assert execution_program.infer_program_cluster(write_script(tmp_path, text, "x.py"), SPEC) is SPEC

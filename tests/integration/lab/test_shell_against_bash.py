@@ -7,10 +7,10 @@ import subprocess
 
 import pytest
 
-from harness.addons.lab.operator_shell import run_to_completion
-from harness.addons.lab.shell.coreutils import standard_programs
-from harness.addons.lab.shell.filesystem import FileTree, ProcessFiles
-from harness.addons.lab.shell.interpreter import Shell, Streams, read_nothing
+from harness.emulator.operator_shell import run_to_completion
+from harness.shell.coreutils import standard_programs
+from harness.shell.filesystem import FileTree, ProcessFiles
+from harness.shell.interpreter import Shell, Streams, read_nothing
 
 pytestmark = pytest.mark.slow
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
+from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
 from tests.support.shell.execution import interpret, run_in_bash
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES, Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.report.exports.cluster_identity import remove_cluster_check
+from harness.export.cluster_identity import remove_cluster_check
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, needs_kubectl, start_lab
 from tests.support.truth.advice_follower import NODE_SCRIPT

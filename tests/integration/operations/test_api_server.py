@@ -10,8 +10,8 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 from tests.support.cli import OLD_NODE, ovnswap
 

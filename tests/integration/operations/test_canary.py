@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import ScriptClock
-from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
-from harness.addons.lab.shell.interpreter import Streams, read_nothing
+from harness.emulator.change_log import ChangeLog
+from harness.emulator.clock import ScriptClock
+from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.errors import ExitCode
-from harness.executors.kube.api import ApiRequestError
+from harness.executors.backend import ApiRequestError
+from harness.shell.interpreter import Streams, read_nothing
 from tests.support.cli import error_message
 from tests.support.messages import mentions
 from tests.support.operations.backend_adapter import LabApi

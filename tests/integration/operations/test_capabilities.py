@@ -9,8 +9,8 @@ import pytest
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import ExitCode
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import pod_exec
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
 

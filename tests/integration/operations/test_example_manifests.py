@@ -12,10 +12,10 @@ import trustme
 from click.testing import Result
 
 from fake_kube.api_errors import Refusal
-from harness.addons.lab.server.rbac import RequestAttributes
+from harness.emulator.server.rbac import RequestAttributes
 from harness.errors import ExitCode
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import kubeconfig, list_cache, ovsdb_commands, pod_exec
-from harness.executors.kube.api import ApiRequestError
 from tests.support import in_cluster
 from tests.support.cli import ovnswap
 from tests.support.in_cluster import FILES, FINAL_EXIT_CODES, NAMESPACE, VARIABLES, Grant

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import Database
 from harness.cluster.file_check import MAX_CHECK_ATTEMPTS
+from harness.emulator.nodes.containers import Containers
 from harness.errors import ExitCode
 
 pytestmark = pytest.mark.slow

@@ -15,12 +15,12 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, Refused
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.rollback import format_reverse_commands
 from harness.procedures.diagnosis.advice_commands import pod_on
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RemoveChassis
 from harness.rehearsal.rebind import initial_member_count
-from harness.report.exports.rollback import format_reverse_commands
 from tests.support.cli import ovnswap
 from tests.support.operations.operators import LEASE, Operators
 

@@ -18,15 +18,15 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.server.app import ApiServer
-from harness.addons.lab.shell.interpreter import Shell, Streams
 from harness.cluster import CENTRAL, DATABASES, Database, health
+from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.server.app import ApiServer
 from harness.errors import ExitCode, NothingToDo
 from harness.executor import LabExecutor
 from harness.procedures.request import PlanRequest, build_plan
-from harness.runner.runner import KICK_ACCEPTED_PREFIXES
+from harness.shell.interpreter import Shell, Streams
 from tests.support.operations.killed_runs import (
     MAX_RETRIES,
     RETRYABLE_EXIT_CODES,

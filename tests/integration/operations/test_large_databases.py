@@ -11,20 +11,20 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import ScriptClock
-from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
-from harness.addons.lab.shell.interpreter import Streams, read_nothing
 from harness.cluster import CENTRAL, Database, Versions
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, DatabaseSizes
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.change_log import ChangeLog
+from harness.emulator.clock import ScriptClock
+from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import diagnosis, guarded
 from harness.rehearsal.durations import estimate_durations
 from harness.rehearsal.lab_setup import apply_initial_faults
 from harness.runner import run
 from harness.runner.session import MonitoredExecutor
+from harness.shell.interpreter import Streams, read_nothing
 from tests.support.cli import ovnswap
 from tests.support.paths import TRANSCRIPTS_DIR
 

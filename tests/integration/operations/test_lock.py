@@ -10,10 +10,10 @@ import pytest
 
 from harness.cluster import CENTRAL
 from harness.errors import BadInput, ExitCode, Locked, StepFailed
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import lease
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations import apply
+from harness.operations import apply, replan
 from tests.support.operations.backend_adapter import LabApi, lab, real  # noqa: F401
 
 pytestmark = pytest.mark.slow
@@ -143,7 +143,7 @@ def test_lock_holder_is_considered_dead_only_in_same_pid_namespace(lab, real, ot
 @pytest.mark.core
 def test_locked_out_run_changes_nothing_and_does_not_affect_holder(operators, monkeypatch, tmp_path) -> None:
     """The second run starts while the first is planning, and again before it changes replicas and labels."""
-    store, codes, plan = operators.lab.kube.store, [], apply.replan
+    store, codes, plan = operators.lab.kube.store, [], replan.replan
 
     def second() -> None:
         before = store.version

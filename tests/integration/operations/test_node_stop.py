@@ -12,7 +12,7 @@ from harness.cli.commands import _stop
 from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.errors import BadInput, ExitCode, Locked
-from harness.executors.kube.api import ApiRequestError
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
 from harness.executors.kube.node_directory import NodeDirectories

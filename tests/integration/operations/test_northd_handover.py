@@ -9,12 +9,12 @@ import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
 from harness import Plan, scenario
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.cluster import CENTRAL, Database, nb_leader, northd_lock
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.migrations.schedules import FIXED_TIES
 from harness.procedures import guarded
 from harness.procedures.membership import PlanOptions

@@ -11,11 +11,12 @@ from pathlib import Path
 import pytest
 
 from harness import executors
-from harness.addons.pasted import cluster_spec
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cli.options.values import ClusterOptions
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
+from harness.pasted import cluster_spec
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.paths import TRANSCRIPTS_DIR

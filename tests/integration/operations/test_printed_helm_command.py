@@ -18,7 +18,7 @@ from harness import executors
 from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.executors.kube.api import FIELD_MANAGER
+from harness.executors.backend import FIELD_MANAGER
 from tests.support.helm import REAL_HELM
 from tests.support.helm_charts import (
     CHART_V1,

@@ -19,8 +19,8 @@ from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import lease
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.operations import apply

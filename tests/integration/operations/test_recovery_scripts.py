@@ -10,10 +10,10 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Versions, health
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import StopCentral
 from harness.rehearsal.faults.initial import inject_initial_faults
-from harness.report.plan_script import render_script
 from harness.tape import Tape
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_script import run

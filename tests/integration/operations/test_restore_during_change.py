@@ -12,7 +12,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube.lease import LeaseLock
 from harness.operations import execution
-from harness.runner import end_check
+from harness.runner import end_check, session
 from tests.support.operations.backend_adapter import RECENT
 from tests.support.operations.operators import LEASE, Killed
 from tests.support.restores.clusters import needs_ovsdb_tool, open_simulated_cluster
@@ -177,7 +177,7 @@ def test_restore_during_change_fails_if_member_is_down_at_end(cluster, monkeypat
 
 def test_offline_restore_during_change_fails_if_members_differ_from_list(cluster, monkeypatch):
     kill_before(cluster, "set NODE_IPS", *ADD)
-    read_state = end_check.end_state
+    read_state = session.end_state
     monkeypatch.setattr(
         end_check, "end_state", lambda *args: replace(read_state(*args), expected=frozenset({"10.0.0.9"}))
     )

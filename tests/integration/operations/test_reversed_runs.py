@@ -10,9 +10,9 @@ import pytest
 from harness.cluster import CENTRAL, run_record
 from harness.cluster.run_record import ABORTED, DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import ExitCode
+from harness.export.markdown import render_runbook
+from harness.export.reversed_runs import find_closing_step, format_closing_command
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.exports.reversed_runs import find_closing_step, format_closing_command
-from harness.report.plan_markdown import render_runbook
 from harness.runner import run
 from tests.support.operations.operators import LEASE, Operators
 from tests.support.safety_rules.routes import follow_runbook

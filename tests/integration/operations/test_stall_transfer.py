@@ -14,8 +14,8 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists, is_transfer_safe
 from harness.errors import StepFailed
+from harness.export.script import render_script, variable_assignments
 from harness.procedures import guarded, steps
-from harness.report.plan_script import render_script, variable_assignments
 from harness.runner import Progress, Runner
 from harness.tape import Tape
 from tests.support.truth.lab import Lab

@@ -19,13 +19,13 @@ from harness.cluster import DATABASES, Database, health, transfer_risk
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.guarded_commands import add_checks
+from harness.export.script import required_functions
 from harness.procedures import guarded
 from harness.procedures.rules.printed import RuleCheck
 from harness.procedures.safety_rules import OTHERS_HEALTHY
 from harness.procedures.steps import KeepPodForLast
-from harness.procedures.steps.leadership import request_transfer
-from harness.report.exports.guarded_commands import add_checks
-from harness.report.plan_script import required_functions
+from harness.procedures.steps.transfer import request_transfer
 from harness.tape import Edit, Tape
 from tests.support.operations.operators import Operators
 from tests.support.truth.routes import ROUTES, Scenario, measure

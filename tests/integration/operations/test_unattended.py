@@ -16,12 +16,13 @@ from harness.cluster import CENTRAL, DATABASES, health, run_record
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import CONTINUED, DONE, RunRecord
 from harness.errors import BadInput, ExitCode, Refused, StepFailed
+from harness.executors.backend import ApiRequestError
 from harness.executors.kube import lease
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.invariants import Violation
 from harness.operations import execution, own_node, settings
 from harness.procedures.request import PlanRequest, build_plan
+from harness.runner import end_check
 from tests.support.cli import error_of, ovnswap
 from tests.support.in_cluster import FINAL_EXIT_CODES
 from tests.support.messages import mentions
@@ -220,7 +221,7 @@ def test_unreachable_api_server_has_retryable_exit_code(operators: Operators, mo
 
 def test_failed_final_check_has_final_exit_code(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
     """A retry would find nothing to do, and would report success."""
-    check = execution.check_end_state
+    check = end_check.check_end_state
     monkeypatch.setattr(
         execution, "check_end_state", lambda *a, **k: replace(check(*a, **k), lost=(Violation("S17", "a lost write"),))
     )

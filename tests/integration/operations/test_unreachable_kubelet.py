@@ -7,12 +7,13 @@ from contextlib import closing
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube import ovsdb_commands, pod_exec
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.diagnosis.exec_advice import ACCESS_ADVICE
 from harness.tape import Tape
 from tests.support.cli import ovnswap

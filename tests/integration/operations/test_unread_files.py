@@ -8,11 +8,11 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.lab.nodes.containers import Containers
 from harness.cluster import Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.file_problem import FileState
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.nodes.containers import Containers
 from harness.errors import ExitCode, StepFailed
 from harness.procedures.steps import ClearFiles
 from tests.support.operations.backend_adapter import connect_kube_executor

@@ -15,10 +15,10 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.export.script import render_script
 from harness.procedures.custom.pending_steps import PendingSteps
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand
-from harness.report.plan_script import render_script
 from harness.runner import run
 from harness.tape import Tape
 from tests.support.operations.operators import LEASE, Operators

@@ -9,11 +9,11 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
-from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import DATABASES, health
 from harness.cluster.client_ports.probes import PortState
 from harness.cluster.client_ports.script import PROBE_SCRIPT, parse_probe
 from harness.cluster.faults import Fault, FaultKind
+from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 from harness.executor import Capability
 from harness.invariants import liveness

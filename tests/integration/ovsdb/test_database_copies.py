@@ -14,9 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import Database
+from harness.cluster import Database, names
 from harness.executors.kube import ovsdb_commands
-from harness.procedures.steps import command_lines
 from tests.support.kept_rows import routes
 from tests.support.kept_rows.servers import create_cluster, wait_until
 
@@ -33,7 +32,7 @@ def plan_script_command(_file: Path) -> list[str]:
 
 
 def kube_backend_command(file: Path) -> list[str]:
-    arguments = f"/etc/ovn/{command_lines.COPY_DIRECTORY}", str(file), NB.value, NB.schema
+    arguments = f"/etc/ovn/{names.COPY_DIRECTORY}", str(file), NB.value, NB.schema
     return ["sh", "-c", ovsdb_commands._BACKUP_SCRIPT, "backup", *arguments]
 
 
@@ -57,7 +56,7 @@ def test_copy_outputs_database_and_removes_temporary_files(
     build_command: Callable[[Path], list[str]], file: Path
 ) -> None:
     before = {path.name for path in file.parent.iterdir()}
-    (file.parent / command_lines.COPY_DIRECTORY).mkdir()  # Simulate the leftovers of a dropped connection.
+    (file.parent / names.COPY_DIRECTORY).mkdir()  # Simulate the leftovers of a dropped connection.
     result = run(build_command(file), file)
     assert result.returncode == 0, result.stderr
     content = (
@@ -75,7 +74,7 @@ def test_interrupted_copy_does_not_block_next_copy(build_command: Callable[[Path
 
     Without CAP_DAC_OVERRIDE, that also blocks root.
     """
-    leftover = file.parent / command_lines.COPY_DIRECTORY
+    leftover = file.parent / names.COPY_DIRECTORY
     leftover.mkdir()
     (leftover / "db").touch()
     leftover.chmod(0o600)
@@ -107,7 +106,7 @@ def test_copy_is_refused_if_disk_space_is_low(build_command: Callable[[Path], li
     assert result.returncode == 1
     assert re.search(rb"(no room|not enough disk space) for a copy", result.stderr)
     assert not result.stdout
-    assert not (file.parent / command_lines.COPY_DIRECTORY).exists()
+    assert not (file.parent / names.COPY_DIRECTORY).exists()
 
 
 @pytest.mark.parametrize(("multiple", "is_copied"), [(2.9, False), (3, True)])

@@ -20,8 +20,8 @@ from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, StepFailed
-from harness.executor import Capability, WaitTimeout
+from harness.errors import BadInput, StepFailed, WaitTimeout
+from harness.executor import Capability
 from harness.executors.ovsdb import linux, run_directories
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb.requirements import LOOPBACK_VARIABLE, search_path

@@ -40,7 +40,7 @@ def expose_socket(lab, node):
 
 def test_script_hands_lock_to_chosen_instance(lab):
     directories = {node: expose_socket(lab, node)[0] for node in NODES}
-    functions = (files("harness.report") / "plan_functions" / "northd.sh").read_text()
+    functions = (files("harness.export") / "functions" / "northd.sh").read_text()
     # This stand-in for kubectl exec takes a run directory as the name of the pod.
     script = f'{functions}\nk() ( export OVN_RUNDIR="$2"; shift 5; "$@" )\nrequeue_northd "$1" "$2"'
     for chosen in NODES:

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.pasted import cluster_spec
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.spec import ClusterSpec
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted import cluster_spec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case

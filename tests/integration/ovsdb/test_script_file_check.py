@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.report.plan_script import required_functions
+from harness.export.script import required_functions
 from tests.support.member_files import DAMAGED_FILES, INTACT_FILES
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("real_ovsdb")]

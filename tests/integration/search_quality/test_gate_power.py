@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.mutation import clusters, runs, scoring
-from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
-from harness.addons.gate.mutation.scoring import MutationScore, explain_equivalence
-from harness.addons.gate.report.mutants import format_mutation_scores, mutants_data
-from harness.addons.gate.subject import built_in_subjects
-from harness.invariants.procedure import FilesAfterRemoval
+from harness.gate.mutation import clusters, runs, scoring
+from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
+from harness.gate.mutation.scoring import MutationScore, explain_equivalence
+from harness.gate.report.mutants import format_mutation_scores, mutants_data
+from harness.gate.settings import GateSettings
+from harness.gate.subject import built_in_subjects
+from harness.invariants._procedure.deletions import FilesAfterRemoval
 from harness.procedures import mutations
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault

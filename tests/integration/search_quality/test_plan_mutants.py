@@ -13,9 +13,9 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from ci.tiers import mark_cases
-from harness.addons.gate.mutation import runs
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.gate.mutation import runs
 from harness.procedures import mutations
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run

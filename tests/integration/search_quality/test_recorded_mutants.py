@@ -15,14 +15,14 @@ import pytest
 from ci import mutant_records
 from ci.mutant_records import ALONE, GUARDED, STEP_CODE, WITH_BASELINE, SubjectRecord, format_score_row, percent
 from ci.mutants import build_settings
-from harness.addons.gate.mutation import clusters, scoring
-from harness.addons.gate.mutation import runs as mutant_runs
-from harness.addons.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
-from harness.addons.gate.mutation.clusters import MutantCluster
-from harness.addons.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
-from harness.addons.gate.mutation.subjects import build_mutant_subject, is_step_code_mutation
-from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import Versions
+from harness.gate.mutation import clusters, scoring
+from harness.gate.mutation import runs as mutant_runs
+from harness.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
+from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
+from harness.gate.mutation.subjects import build_mutant_subject, is_step_code_mutation
+from harness.gate.subject import built_in_subjects
 from harness.procedures import mutations
 from tests.support.default_faults import use_default_faults
 from tests.support.paths import ROOT

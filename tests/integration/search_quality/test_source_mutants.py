@@ -146,7 +146,7 @@ MUTANTS = {
         f"{EDGE_CASES}::test_log_command_uses_previous_only_for_crashed_container",
     ),
     "mixed status of two servers accepted": SourceMutant(
-        "harness.addons.pasted.raft_status:_missing_parts",
+        "harness.pasted.raft_status:_missing_parts",
         'status.leader != "self"',
         "False",
         f"{EDGE_CASES}::test_leader_status_that_names_other_leader_is_reported_as_inconsistent",

@@ -16,20 +16,20 @@ from typing import Any
 from unittest import mock
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.script_campaign import FAULTS, SCRIPT_REQUEST
-from harness.addons.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
 from harness.cluster import DATABASES, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
+from harness.gate.script_campaign import FAULTS, SCRIPT_REQUEST
 from harness.invariants import OperatorAction
+from harness.invariants._procedure.quorum import QuorumMargin
 from harness.invariants.base import find_violation
-from harness.invariants.procedure import QuorumMargin
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.verdict import Verdict
+from harness.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
 
 HELPERS = """\
 set -e

@@ -16,8 +16,8 @@ from harness.cluster import Database
 from harness.cluster.database_copy import LAST_COPY
 from harness.executors.kube import node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
+from harness.export.script import _load_functions
 from harness.procedures.steps import Backup, FoundCluster
-from harness.report.plan_script import _load_functions
 from tests.support.kept_rows.servers import Server, host, run, wait_until, without_uuids
 from tests.support.views import healthy
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
+from harness.executors.backend import ApiRequestError
 from harness.executors.kind.executor import KindExecutor
-from harness.executors.kube.api import ApiRequestError
 from scenarios import support
 
 FaultInjector = Callable[[KindExecutor], None]

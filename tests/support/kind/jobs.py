@@ -10,7 +10,8 @@ from pathlib import Path
 
 import yaml
 
-from harness.executors.kind.executor import KindExecutor, cluster_name, lab_directory
+from harness.executors.kind.executor import KindExecutor
+from harness.executors.kind.lab_script import cluster_name, lab_directory
 from tests.support import in_cluster
 from tests.support.in_cluster import NAMESPACE, Object
 from tests.support.paths import ROOT

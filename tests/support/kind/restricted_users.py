@@ -10,7 +10,8 @@ from typing import Any
 
 import yaml
 
-from harness.executors.kube.api import ApiRequestError, ApiServerClient, connect
+from harness.executors.backend import ApiRequestError
+from harness.executors.kube.api import ApiServerClient, connect
 from tests.support.paths import ROOT
 
 SHIPPED = ROOT / "ci" / "rbac.yaml"

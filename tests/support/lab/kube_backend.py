@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from harness.addons.lab.practice import PracticeSession
+from harness.emulator.practice import PracticeSession
 from harness.executors.kube import executor, node_directory
 from harness.procedures.steps import nodes
 from tests.support.cli import ovnswap

@@ -19,7 +19,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from harness.addons.lab.server.rbac import AUTHENTICATED, MASTERS, RequestAttributes, User
+from harness.emulator.server.rbac import AUTHENTICATED, MASTERS, RequestAttributes, User
 from harness.errors import OvnswapError
 from harness.executors.kube import api, pod_exec
 from tests.support.lab.gateways import LOOPBACK, Gateways

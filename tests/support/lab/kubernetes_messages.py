@@ -1,6 +1,6 @@
-"""Regenerate ``harness/addons/lab/server/messages.txt`` from the protobuf tags of Kubernetes' Go types.
+"""Regenerate ``harness/emulator/server/messages.txt`` from the protobuf tags of Kubernetes' Go types.
 
-This requires ``go``, and uses the Kubernetes version recorded in ``harness/addons/lab/kube/schemas.json``.
+This requires ``go``, and uses the Kubernetes version recorded in ``harness/emulator/kube/schemas.json``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from harness.addons.lab.kube.schemas import load_schemas
+from harness.emulator.kube.schemas import load_schemas
 from tests.support.paths import ROOT
 
 SCALAR_TYPES = {"string": "string", "bool": "bool", "int32": "int", "int64": "int", "[]byte": "bytes", "UID": "string"}
@@ -67,7 +67,7 @@ def main() -> None:
     name_counts = Counter(name for _, name in messages)
     text = "".join(f"{group}.{name}: {', '.join(fields)}\n" for (group, name), fields in sorted(messages.items()))
     text = re.sub(r"\w+\.(\w+)", lambda entry: entry[0] if name_counts[entry[1]] > 1 else entry[1], text)
-    path = ROOT / "harness" / "addons" / "lab" / "server" / "messages.txt"
+    path = ROOT / "harness" / "emulator" / "server" / "messages.txt"
     head = "".join(line for line in path.read_text().splitlines(keepends=True) if line.startswith("#"))
     path.write_text(re.sub(r"v0\.[\d.]*\d", RELEASE, head) + text)
 

@@ -26,11 +26,12 @@ from kubernetes import client, config, watch
 from urllib3.exceptions import ProtocolError
 
 from ci.pinned import V1_16_2
-from harness import scenario
-from harness.addons.lab import practice, workspace
-from harness.addons.lab.server.app import ApiServer
+from harness import runner, scenario
 from harness.cluster import Database, kube_objects
 from harness.cluster.spec import ClusterSpec
+from harness.emulator import workspace
+from harness.emulator.nodes import backends
+from harness.emulator.server.app import ApiServer
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.procedures import documented, guarded
 from tests.support.lab import real_kubernetes
@@ -39,7 +40,7 @@ ALLOCATED = "ovn.kubernetes.io/allocated"
 """The annotation that the controller sets on a pod after it has assigned an address and created the port in nb."""
 POD_INTERVAL = 2.0
 """The number of seconds between two new pods."""
-PROCEDURES = {"guarded": (guarded, scenario.Pace()), "documented": (documented, scenario.CAREFUL_PACE)}
+PROCEDURES = {"guarded": (guarded, runner.Pace()), "documented": (documented, scenario.CAREFUL_PACE)}
 LOGS = Path("/var/log/kube-ovn")
 ISOLATION_SCRIPT = f'ip link set lo up; mount -t tmpfs none /var/log; mkdir {LOGS}; ISOLATED=1 exec "$@"'
 START_TIME = time.monotonic()
@@ -137,7 +138,7 @@ def measure(directory, procedure_name, api):
         real = stack.enter_context(real_kubernetes.start_api_server()) if api == "real" else None
         spec = ClusterSpec(spares=1, versions=replace(V1_16_2, kubernetes=(1, 34)), time_scale=1.0)
         lab = stack.enter_context(closing(OvsdbExecutor(spec, loopback=True)))
-        practice.prepare(lab)
+        backends.prepare(lab)
         server = None if real else stack.enter_context(closing(ApiServer(lab, 1.0)))
         kubeconfig = real.config if real else stack.enter_context(workspace.state_directory(server)) / "kubeconfig"
         kubectl = [

@@ -1,6 +1,6 @@
 """A real kube-apiserver on 127.0.0.1, with etcd and kube-controller-manager but no kubelet.
 
-Run ``python -m tests.support.lab.real_kubernetes`` to record its schemas for ``harness/addons/lab/kube/schemas.py``.
+Run ``python -m tests.support.lab.real_kubernetes`` to record its schemas for ``harness/emulator/kube/schemas.py``.
 """
 
 from __future__ import annotations
@@ -346,10 +346,10 @@ def format_record(result: dict[str, Any]) -> str:
 if __name__ == "__main__":
     with start_api_server() as real:
         last, patches = record_schemas(real), []
-    (ROOT / "harness/addons/lab/kube" / "schemas.json").write_text(format_record(last) + "\n", encoding="utf-8")
+    (ROOT / "harness/emulator/kube" / "schemas.json").write_text(format_record(last) + "\n", encoding="utf-8")
     for release in OLDER_VERSIONS:
         with start_api_server(release) as real:
             before, last = last, record_schemas(real, last)
         patches.append(f'"{release}": {format_record(merge_patch_between(before, last))}')
     text = "{\n" + ",\n".join(patches) + "\n}\n"
-    (ROOT / "harness/addons/lab/kube" / "older_schemas.json").write_text(text, encoding="utf-8")
+    (ROOT / "harness/emulator/kube" / "older_schemas.json").write_text(text, encoding="utf-8")

@@ -14,11 +14,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab import practice, workspace
-from harness.addons.lab.protocols import LabCluster
-from harness.addons.lab.server.app import ApiServer
-from harness.addons.lab.state_dirs import KUBECONFIG
 from harness.cluster.spec import ClusterSpec
+from harness.emulator import workspace
+from harness.emulator.nodes import backends
+from harness.emulator.protocols import LabCluster
+from harness.emulator.server.app import ApiServer
+from harness.emulator.state_dirs import KUBECONFIG
 
 SPEED = 30.0
 SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
@@ -60,7 +61,7 @@ class Lab:
 @contextmanager
 def start_lab(home: Path, spec: ClusterSpec = SPEC, speed: float = SPEED, backend: str = "sim") -> Iterator[Lab]:
     with closing(executors.create(backend, replace(spec, time_scale=1 / speed))) as cluster:
-        practice.prepare(cluster)
+        backends.prepare(cluster)
         with closing(ApiServer(cluster, speed)) as server, workspace.state_directory(server) as folder:
             base_env = {**os.environ, "HOME": str(home)}
             yield Lab(cluster, server, folder, workspace.build_environment(folder, speed, base_env))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from harness.executors.kube.api import ApiRequestError
+from harness.executors.backend import ApiRequestError
 
 
 def intercept_once(real, verb: str, answer) -> None:

@@ -23,18 +23,19 @@ import pytest
 
 from fake_kube import resources
 from fake_kube.api_errors import Refusal
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube.objects import LabObjects
-from harness.addons.lab.kube.requests import RequestHandlers, RequestTarget, ResponseOptions
-from harness.addons.lab.nodes.containers import Containers, NotRunning
-from harness.addons.lab.server.rbac import AccessControl
-from harness.addons.lab.shell.interpreter import ProgramCall, Streams
 from harness.cluster import Database, Versions
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.clock import LabClock
+from harness.emulator.kube.objects import LabObjects
+from harness.emulator.kube.requests import RequestHandlers, RequestTarget, ResponseOptions
+from harness.emulator.nodes.containers import Containers, NotRunning
+from harness.emulator.server.rbac import AccessControl
+from harness.executors import backend
 from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, executor, lease, node_directory, ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.shell.interpreter import ProgramCall, Streams
 
 USER = "operator@example.org"
 RECENT = Versions((1, 30), "v1.13.15", "3.1")
@@ -87,14 +88,14 @@ class LabApi(kube_api.ApiServerClient):
         if method == "list_cluster_custom_object":
             custom = resources.find_resource(self.objects.resources, *args)
             if custom is None:
-                raise kube_api.ApiRequestError(404, "the server could not find the requested resource", sent=False)
+                raise backend.ApiRequestError(404, "the server could not find the requested resource", sent=False)
             method = f"list_{custom.kind.lower()}"
         match = METHOD.fullmatch(method)
         assert match is not None, method
         verb, noun = match.groups()
         kind = next((item for item in self.objects.resources if item.kind.lower() == noun.replace("_", "")), None)
         if kind is None:  # Older releases of Kubernetes lack SelfSubjectReview.
-            raise kube_api.ApiRequestError(404, "the server could not find the requested resource", sent=False)
+            raise backend.ApiRequestError(404, "the server could not find the requested resource", sent=False)
         if kind.kind.endswith("Review"):
             user = self._access.authenticate(f"Bearer {self._access.token}")
             return {"status": self._access.review_status(user, kind, args[0].get("spec", {}))}
@@ -109,7 +110,7 @@ class LabApi(kube_api.ApiServerClient):
             "continue": options.get("_continue", ""),
         }
         response_options = ResponseOptions.parse(
-            {**selectors, "dryRun": options.get("dry_run", "")}, "", kube_api.FIELD_MANAGER
+            {**selectors, "dryRun": options.get("dry_run", "")}, "", backend.FIELD_MANAGER
         )
         self.objects.refresh([kind])
         try:
@@ -128,7 +129,7 @@ class LabApi(kube_api.ApiServerClient):
             body = options.get("body") or {"gracePeriodSeconds": options.get("grace_period_seconds")}
             return self._requests.delete(target, body, response_options)
         except Refusal as refusal:
-            raise kube_api.ApiRequestError(refusal.code, refusal.status["message"], sent=False) from None
+            raise backend.ApiRequestError(refusal.code, refusal.status["message"], sent=False) from None
 
 
 async def gunzip(call: ProgramCall) -> int:

@@ -23,9 +23,9 @@ from typing import Any
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab.server.app import KUBECONFIG_NAME, ApiServer
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 
 SCALE = float(os.environ.get("SCALE", "0.1"))

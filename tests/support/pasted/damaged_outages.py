@@ -17,12 +17,12 @@ from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
-from harness.addons.pasted.collect import node_script
 from harness.cli.commands import plan
 from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim import database_files
+from harness.pasted.collect import node_script
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
 from harness.tape import Tape
 from tests.support.cli import ovnswap

@@ -17,12 +17,12 @@ import pytest
 from harness.cli.commands import guide
 from harness.cluster import ClusterView
 from harness.errors import OvnswapError
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.safety_rules import Route
 from harness.procedures.steps.client_ports import probe_members
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.runner import Runner
 from tests.support.truth.console import Endless, ShellResult, run_command, run_on_node
 from tests.support.truth.lab import Lab

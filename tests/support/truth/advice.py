@@ -41,8 +41,7 @@ import pytest
 
 from harness.cluster import DATABASES, Versions
 from harness.cluster.spec import ClusterSpec
-from harness.errors import OvnswapError
-from harness.executor import WaitTimeout
+from harness.errors import OvnswapError, WaitTimeout
 from tests.support.truth.advice_damage import DamageCheck, exempt_damage, rows_on_disk
 from tests.support.truth.advice_follower import AdviceFollower, RunOutcome
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment, Stuck

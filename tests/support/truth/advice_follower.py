@@ -16,9 +16,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
-from harness.addons.pasted.collect import node_script
 from harness.cluster.faults import FaultKind
 from harness.executors.sim import database_files
+from harness.pasted.collect import node_script
 from tests.support.truth.advice_writes import can_controller_write
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.environment import WAIT_SECONDS, CliEnvironment, CliResult, Stuck

@@ -6,9 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from ci.searches.state import SearchCase
-from harness.addons.pasted.reader import KnownCluster, read_cluster
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
 from harness.procedures.plan import Plan
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan

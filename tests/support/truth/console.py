@@ -13,14 +13,15 @@ from typing import NamedTuple
 
 import yaml
 
-from harness.addons.cmdline import kubectl_options
-from harness.addons.lab.change_log import ChangeLog
-from harness.addons.lab.clock import Over, ScriptClock
-from harness.addons.lab.kubectl import GAP, format_objects
-from harness.addons.lab.operator_shell import OperatorShell, run_to_completion
-from harness.addons.lab.shell.interpreter import Endless, Streams, Unknown, read_nothing
+from harness.emulator.change_log import ChangeLog
+from harness.emulator.clock import Over, ScriptClock
+from harness.emulator.kubectl import GAP, format_objects
+from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.errors import StepFailed
-from harness.report.plan_commands import NODE_LABEL_TEMPLATE
+from harness.export.commands import NODE_LABEL_TEMPLATE
+from harness.shell.cmdline import kubectl_options
+from harness.shell.errors import Unknown
+from harness.shell.interpreter import Endless, Streams, read_nothing
 from tests.support.fake_kube.commands import Kubectl
 from tests.support.truth.lab import Lab
 

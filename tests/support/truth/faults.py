@@ -12,8 +12,7 @@ from harness.cluster import CENTRAL, DATABASES, Database, health
 from harness.cluster.addresses import join_list
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.health import majority
-from harness.errors import OvnswapError
-from harness.executor import WaitTimeout
+from harness.errors import OvnswapError, WaitTimeout
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Runner
 from tests.support.truth.environment import CliEnvironment

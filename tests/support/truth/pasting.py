@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from harness.addons.pasted.reader import Text
 from harness.cluster import DATABASES, Database
+from harness.pasted.transcript import Text
 from harness.procedures.steps.kubectl_ko import find_leader_pod
 from tests.support.truth.conditions import members
 from tests.support.truth.console import START_TIME, run_command

@@ -15,10 +15,10 @@ from functools import partial
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, rollout_order
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
+from harness.export.commands import CommandLine, step_commands
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, CompactLog, Remove, RollNextPod, Step
 from harness.procedures.steps.leadership import find_leader_hosts
-from harness.report.plan_commands import CommandLine, step_commands
 from tests.support.truth.console import Endless, Unknown, run_command, run_on_node
 from tests.support.truth.lab import Lab
 

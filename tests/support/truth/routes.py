@@ -26,17 +26,17 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import FAULTS_OF_0_6
-from harness.addons.gate.script_campaign import FAULTS
-from harness.addons.runbooks.execution.script_run import schedule_fault
 from harness.cli.commands import guide
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import render_script
+from harness.gate.script_campaign import FAULTS
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import PlannedFault, Position
 from harness.rehearsal.lab_setup import transfer_initial_leadership
-from harness.report.plan_script import render_script
+from harness.runbooks.execution.script_run import schedule_fault
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.truth.console import Endless, run_command, run_on_node

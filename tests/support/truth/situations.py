@@ -13,8 +13,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Versions, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.errors import OvnswapError
-from harness.executor import WaitTimeout
+from harness.errors import OvnswapError, WaitTimeout
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.catalogue import FAULTS, get_fault
 from harness.runner import Runner

@@ -10,12 +10,13 @@ import pytest
 
 from harness.cli.commands.explain import explanations, find_meanings, format_explanation, other_explanations
 from harness.errors import BadInput
+from harness.manual.topics import format_details, load_details, remove_links
 from harness.procedures.diagnosis import CATALOGUE
-from harness.procedures.safety_rules import RULES, NotEnforced, Route
+from harness.procedures.rules.base import NotEnforced
+from harness.procedures.safety_rules import RULES, Route
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
-from harness.report.details import format_details, load_details, remove_links
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 
@@ -147,7 +148,7 @@ def test_format_details_formats_each_kind_of_block() -> None:
 
 
 def test_remove_links_keeps_path_only_for_pages_outside_package() -> None:
-    text = "[`ovnswap explain lab`](#lab), [two\nlines](../../docs/a.md#b), [a rule](../addons/rules.md#c)"
+    text = "[`ovnswap explain lab`](#lab), [two\nlines](../../docs/a.md#b), [a rule](lint-rules.md#c)"
     assert remove_links(text) == "`ovnswap explain lab`, two\nlines (in the source repository: docs/a.md#b), a rule"
 
 

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks.lint.base import RULE_TEXTS
 from harness.cli.commands.explain import explanations, other_explanations
 from harness.cluster.logs.lines import MEANINGS
 from harness.invariants import CATALOGUE
@@ -21,6 +20,7 @@ from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS
 from harness.rehearsal.step_contracts import COMPLETION_ID, PRECONDITION_ID
+from harness.runbooks.lint.base import RULE_TEXTS
 from tests.support.paths import ROOT
 
 KNOWN_IDS = {entry.id for entry in (*explanations(), *other_explanations())}

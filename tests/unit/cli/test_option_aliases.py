@@ -72,7 +72,7 @@ def test_at_option_accepts_alias_for_node_role(alias: str, role: str) -> None:
 
 @pytest.mark.parametrize(("name", "sent"), [("clear", "mend"), ("crash", "crash")])
 def test_lab_fault_command_translates_alias_to_original_fault_name(name: str, sent: str) -> None:
-    client = "harness.addons.lab.client"
+    client = "harness.emulator.client"
     with (
         mock.patch(f"{client}.find_running_lab"),
         mock.patch(f"{client}.send_request", return_value={"changed": True}) as request,

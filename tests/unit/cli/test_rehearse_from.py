@@ -15,7 +15,6 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from fake_raft.file import write
 from fake_raft.file_data import Schema
-from harness.addons.pasted import cluster_spec
 from harness.cli.inputs.runbooks import SelectedRunbook, bind_to_lab
 from harness.cli.options.values import ClusterOptions
 from harness.cluster import DATABASES, Database, health
@@ -24,6 +23,7 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput, ExitCode, PlanStale
 from harness.executors.sim import database_files
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.pasted import cluster_spec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case

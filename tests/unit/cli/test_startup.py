@@ -22,7 +22,7 @@ HEAVY = {
     "fake_kube",
     "multiprocessing",
     "harness.rehearsal.search",
-    "harness.addons.gate",
+    "harness.gate",
 }
 """Packages that are slow to import, including their own imports."""
 
@@ -66,7 +66,7 @@ def test_status_from_files_imports_neither_simulator_nor_runner() -> None:
 def test_explain_does_not_import_runbook_reader() -> None:
     modules = imported_modules("explain", "NO-KICK")
     assert "harness.cli.commands.explain" in modules
-    assert "harness.addons.runbooks.reader" not in modules
+    assert "harness.runbooks.reader" not in modules
 
 
 @pytest.mark.parametrize("name", app.COMMANDS)

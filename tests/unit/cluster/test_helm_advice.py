@@ -12,12 +12,12 @@ import pytest
 
 from harness.cluster import CENTRAL, gitops
 from harness.cluster.helm_annotations import HelmAnnotations, read_helm_annotations
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures import guarded
 from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.notes.timing import NoteTiming, select_tasks
 from harness.procedures.plan import load
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.wrapping import wrap_if_prose, wrap_text
 from tests.support.views import healthy, names_of
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
 from harness.cluster.unexamined import describe_unexamined
+from harness.gate.cluster_matrix import VERSION_PROFILES
 
 
 def test_describe_unexamined_is_empty_for_default_profiles() -> None:

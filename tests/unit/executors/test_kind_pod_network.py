@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness._scenario.pod_network import assert_pod_network_works
 from harness.errors import OvnswapError
 from harness.executors.kind import _pods, pod_network
+from harness.scenario.pod_network import assert_pod_network_works
 from tests.support.views import healthy
 
 VIEW = healthy(3).view()

@@ -14,13 +14,13 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 
 import re
 
+from harness import executor as harness_executor
 from harness.cluster import Database
 from harness.errors import Inconclusive, Refused, StepFailed
+from harness.executor import MUTATING_METHODS
 from harness.executors import kube
-from harness.executors.kube import executor as kube_executor
 from harness.executors.kube import node_directory, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.invariants.actions import MUTATING_METHODS
 from tests.support.api_server import (
     DEPLOYMENT,
     LEASE,
@@ -246,7 +246,7 @@ def test_kick_returns_server_error_as_reply(server: ApiServer, executor: Kuberne
         socket.end(2)
 
     server.exec = command
-    assert executor.kick(Database.SB, "n2", "abcd") == kube_executor.Reply(2, "unknown server abcd")
+    assert executor.kick(Database.SB, "n2", "abcd") == harness_executor.Reply(2, "unknown server abcd")
 
 
 def test_remove_chassis_skips_terminating_and_unready_pods(server: ApiServer, executor: KubernetesExecutor) -> None:

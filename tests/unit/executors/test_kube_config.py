@@ -95,7 +95,7 @@ def test_connect_rejects_invalid_file_without_quoting_it(tmp_path: Path, text: s
     assert SECRET not in str(raised.value)
 
 
-@pytest.mark.parametrize("context", ["prod", api.IN_CLUSTER])
+@pytest.mark.parametrize("context", ["prod", kubeconfig.IN_CLUSTER])
 def test_connect_fails_without_kubeconfig_or_service_account(context: str) -> None:
     with pytest.raises(BadInput):
         api.connect(None, context)

@@ -14,19 +14,19 @@ from tests.support.paths import ROOT
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from harness.cluster import kube_objects
+from harness.cluster import installation, kube_objects
 from harness.errors import BadInput, Refused
-from harness.executors.kube import api, discovery, permissions
+from harness.executors.kube import api, permissions
 from tests.support.api_server import UID, deployment, node, pod
 
 NODES = [node(1), node(2), node(3)]
 Edit = Callable[[dict[str, Any]], None]
 
 
-def describe_edited(edit: Edit = lambda _item: None, nodes: list[dict[str, Any]] = NODES) -> discovery.Installation:
+def describe_edited(edit: Edit = lambda _item: None, nodes: list[dict[str, Any]] = NODES) -> installation.Installation:
     item = copy.deepcopy(deployment())
     edit(item)
-    return discovery.parse_installation(item, nodes, UID)
+    return installation.parse_installation(item, nodes, UID)
 
 
 def _template(item: dict[str, Any]) -> dict[str, Any]:

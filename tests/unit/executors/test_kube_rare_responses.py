@@ -17,9 +17,9 @@ from harness.cluster.names import MONITOR
 from harness.cluster.run_record import RunRecord
 from harness.errors import StepFailed
 from harness.executor import Reply
+from harness.executors.backend import ApiRequestError
 from harness.executors.base import ObjectPatcher, is_rolling
 from harness.executors.kube import lease, pod_exec
-from harness.executors.kube.api import ApiRequestError
 from harness.procedures.steps import ClearFiles, ConfirmEnd, MoveMonitor, Remove, RollNextPod, Scale, StopCentral
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.runner import journal, write_probe

@@ -21,12 +21,12 @@ import urllib3
 from kubernetes.client.exceptions import ApiException
 
 from harness.cluster import CENTRAL, DATABASES
-from harness.errors import BadInput, Inconclusive, Locked, OvnswapError, Refused, StepFailed
-from harness.executor import Reply, WaitTimeout
+from harness.errors import BadInput, Inconclusive, Locked, OvnswapError, Refused, StepFailed, WaitTimeout
+from harness.executor import Reply
+from harness.executors.backend import ApiRequestError
 from harness.executors.base import ObjectSnapshot
 from harness.executors.kube import api as kube_api
 from harness.executors.kube import discovery, lease, list_cache, node_directory, ovsdb_commands, permissions, pod_exec
-from harness.executors.kube.api import ApiRequestError
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 from tests.support.cluster_descriptions import build_cluster
 from tests.support.messages import mentions, numbers_in

@@ -16,7 +16,7 @@ from harness.executors.kube import ovsdb_commands
 from harness.executors.kube._peer_contact import find_contact
 from harness.executors.kube.executor import POLL_INTERVAL
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
-from harness.invariants.procedure import WorstMargin
+from harness.invariants._procedure.quorum import WorstMargin
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
 from tests.support.operations.backend_adapter import LabJob, finished_job, lab, real  # noqa: F401

@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.script_run import open_sandbox_lab
 from harness.cluster.spec import ClusterSpec
 from harness.executors.ovsdb import database_files, jsonrpc, linux, run_directories
 from harness.executors.ovsdb.clock import Workers
 from harness.executors.ovsdb.database_files import Format
+from harness.runbooks.execution.script_run import open_sandbox_lab
 
 A, B, C = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
 AT = {sid: f"tcp:[10.0.0.{i}]:6643" for i, sid in enumerate((A, B, C), 1)}

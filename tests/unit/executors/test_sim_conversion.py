@@ -12,12 +12,12 @@ from ci.pinned import V1_13_OVS_3_1
 from fake_raft.disk import CommitRecord, EntryRecord
 from fake_raft.file_data import Json
 from fake_raft.messages import Entry
-from harness.addons.lab.shell.filesystem import MachineTree, is_loaded_completely, parse_standalone, to_standalone
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
+from harness.shell.filesystem import MachineTree, is_loaded_completely, parse_standalone, to_standalone
 from tests.support.fake_raft.logs import CLUSTER_ID, GAP, OVERWRITTEN, RETRIED, build_disk
 
 NB = Database.NB

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.lab.nodes.power import NodePower
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.nodes.power import NodePower
 from harness.executors.sim._northd_lock import TIE_CHOICE
 from harness.lab import Lab
 from harness.scenario import leader, move_leadership_away

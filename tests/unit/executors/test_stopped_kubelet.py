@@ -7,11 +7,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import scenario
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube.pod_exec import parse_result
+from harness.runbooks.execution.script_run import run_script
+from harness.scenario import waits
 from harness.tape import Tape
 from tests.support.truth.console import run_command, run_on_node
 from tests.support.truth.lab import Lab
@@ -55,7 +56,7 @@ def test_crashed_container_restarts_only_after_kubelet_starts(lab):
     lab.sleep(300)
     assert lab.machines.hosts[SECOND].server(Database.NB) is None
     assert lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
-    scenario.wait_until_healthy(lab)
+    waits.wait_until_healthy(lab)
     assert lab.view().central_pod(SECOND).restarts == 1
 
 
@@ -63,7 +64,7 @@ def test_reboot_starts_stopped_kubelet(lab):
     assert run_on_node(lab, SECOND, "systemctl stop kubelet && reboot").code == 0
     assert not lab.inject(Fault(FaultKind.KUBELET_STOP, (SECOND,)))
     lab.sleep(180)
-    scenario.wait_until_healthy(lab)
+    waits.wait_until_healthy(lab)
     assert lab.view().node(SECOND).ready
     assert not lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
 

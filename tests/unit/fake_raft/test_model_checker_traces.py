@@ -23,9 +23,9 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from harness.addons.model_checker.checker import OVSDB, Violation, explore
-from harness.addons.model_checker.counterexample import CounterexampleAction
-from harness.addons.model_checker.model import Bounds, MoveKind, Property
+from harness.model_checker.checker import OVSDB, Violation, explore
+from harness.model_checker.counterexample import CounterexampleAction
+from harness.model_checker.model import Bounds, MoveKind, Property
 from tests.support.fake_raft.cluster import Cluster, SeededChoices, address, sid
 
 each_release = pytest.mark.parametrize("profile", [OVS_3_1, OVS_3_5, OVS_NEWEST], ids=lambda p: p.name)

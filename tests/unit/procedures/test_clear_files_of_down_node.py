@@ -11,8 +11,9 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, Fault, FaultKind, create_cluster
 from harness.executor import LabExecutor
 from harness.procedures import guarded
+from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import ClearFiles
-from harness.procedures.steps.nodes import BOOT_TIMEOUT, is_node_ready
+from harness.procedures.steps.nodes import BOOT_TIMEOUT
 from harness.runner import Progress, run
 from harness.runner.runner import StepOutcome
 from tests.support.messages import mentions

@@ -11,8 +11,9 @@ from harness import executors
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec, ServerId
 from harness.procedures.repair import repair
+from harness.procedures.rules.queries import find_stale_entries
+from harness.procedures.rules.repair_healthy import check_removal_keeps_quorum
 from harness.procedures.steps import RemoveStale
-from harness.procedures.steps.repair import check_removal_keeps_quorum, find_stale_entries
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import Runner
 from tests.support.stub_executor import StubExecutor

@@ -15,17 +15,17 @@ from hypothesis import strategies as st
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import ClusterSpec, create_cluster, scenario
-from harness.addons.lab.server.app import KUBECONFIG_NAME
 from harness.cluster.faults import FaultPlan
+from harness.emulator.server.app import KUBECONFIG_NAME
 from harness.errors import ExitCode, StepFailed
+from harness.export.commands import step_commands
+from harness.export.script import render_script, required_functions, step_calls
 from harness.operations.custom import local_commands
 from harness.procedures import steps
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.exposure import measure_exposure
-from harness.report.plan_commands import step_commands
-from harness.report.plan_script import render_script, required_functions, step_calls
 from harness.report.wrapping import wrap_command
 from tests.support import team_procedures
 from tests.support.cli import ovnswap

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import DATABASES, Database
-from harness.errors import Inconclusive, StepFailed
-from harness.executor import Reply, WaitTimeout
+from harness.errors import Inconclusive, StepFailed, WaitTimeout
+from harness.executor import Reply
 from harness.procedures import guarded, steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan

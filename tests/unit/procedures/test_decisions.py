@@ -15,8 +15,8 @@ import pytest
 
 from harness.cluster import CENTRAL, DATABASES, RolloutStatus
 from harness.cluster.forecast import Forecast
-from harness.errors import Inconclusive, OvnswapError
-from harness.executor import Capability, Reply, WaitTimeout
+from harness.errors import Inconclusive, OvnswapError, WaitTimeout
+from harness.executor import Capability, Reply
 from harness.procedures import remedies
 from harness.procedures.planning import order_search, order_steps
 from harness.procedures.planning._order import from_view

@@ -6,8 +6,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.cluster.forecast import Forecast
-from harness.errors import StepFailed
-from harness.executor import WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
 from harness.procedures.steps import (
     CheckDirectory,
     CheckStatus,

@@ -9,13 +9,13 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.pasted.raft_status import find_missing_part
-from harness.addons.pasted.transcript import ParsedCommand
 from harness.cluster import DATABASES, Database, NodeFiles, Report
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import PeerConnection
 from harness.errors import BadInput
 from harness.invariants import Invariant
+from harness.pasted.raft_status import find_missing_part
+from harness.pasted.transcript import ParsedCommand
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan

@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_15, V1_16_2
 from examples.runbooks import replacement
 from harness import ClusterSpec, Plan, create_cluster
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest

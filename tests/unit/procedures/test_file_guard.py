@@ -7,13 +7,13 @@ from types import SimpleNamespace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster import Database
-from harness.cluster.spec import ClusterSpec, Versions
+from harness.cluster import Database, Versions
+from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.request import PlanRequest
 from harness.procedures.rules import disk_space
-from harness.procedures.steps.file_guard import require_intact_files
+from harness.procedures.rules.files_intact import require_intact_files
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import Verdict

@@ -12,8 +12,8 @@ import pytest
 
 from harness.cluster import ClusterView, Database, Fact, NodeFiles, Pod, rollout_order
 from harness.cluster.forecast import Forecast
-from harness.errors import Inconclusive, Refused, StepFailed
-from harness.executor import Reply, WaitTimeout
+from harness.errors import Inconclusive, Refused, StepFailed, WaitTimeout
+from harness.executor import Reply
 from harness.executors.base import environment_patch
 from harness.procedures.plan import Plan
 from harness.procedures.rules import others_healthy

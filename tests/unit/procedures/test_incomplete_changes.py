@@ -21,8 +21,8 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.forecast import Forecast
 from harness.cluster.spec import ClusterSpec
-from harness.errors import BadInput, NothingToDo, OvnswapError
-from harness.executor import LabExecutor, WaitTimeout
+from harness.errors import BadInput, NothingToDo, OvnswapError, WaitTimeout
+from harness.executor import LabExecutor
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run

@@ -12,15 +12,15 @@ import pytest
 from harness.cluster import CENTRAL
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
+from harness.manual.topics import load_details
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
 from harness.procedures.notes.installer import add_installer_notes
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.details import load_details
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from tests.support.paths import ROOT
 from tests.support.views import healthy, names_of
 

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
-from harness.addons.gate.cluster_matrix import NEW, ClusterVariant
-from harness.addons.gate.stages import READING_SECONDS
-from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import CENTRAL, Database, kube_objects, nb_leader
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import LabExecutor, Reply
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.gate.cluster_matrix import NEW, ClusterVariant
+from harness.gate.stages import READING_SECONDS
+from harness.gate.subject import built_in_subjects
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.lab import Lab
 from harness.procedures import guarded
@@ -30,7 +30,8 @@ from harness.rehearsal.control_run import Controls
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
-from harness.scenario import leader, swap, wait_until_healthy
+from harness.scenario import leader, swap
+from harness.scenario.waits import wait_until_healthy
 from harness.tape import Tape
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)

@@ -16,6 +16,7 @@ from harness.cluster.names import MONITOR
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
+from harness.export.commands import rollback_commands
 from harness.procedures import documented, guarded
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest
@@ -33,7 +34,6 @@ from harness.procedures.steps import (
     from_dict,
 )
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
-from harness.report.plan_commands import rollback_commands
 from tests.support.unchecked_steps import build_unchecked_step
 from tests.support.views import healthy, names_of
 

@@ -14,12 +14,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, Fault, FaultKind, create_cluster, plan_from_text
-from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
-from harness.addons.gate.stages import partition_clusters
-from harness.addons.gate.subject import subject_from_function
 from harness.cli.options.procedure import bind_procedure
 from harness.cluster import DATABASES
 from harness.errors import ExitCode, PlanStale
+from harness.gate.cluster_matrix import DEFAULT_SPEC
+from harness.gate.stages import partition_clusters
+from harness.gate.subject import subject_from_function
 from harness.operations.replan import replan
 from harness.procedures import steps
 from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from harness.cluster.ovs_restart.sb_remote import build_reconnect_command
-from harness.report.plan_script import required_functions
+from harness.export.script import required_functions
 
 VSCTL = """#!/bin/sh
 case "$*" in

@@ -11,15 +11,15 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions, health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Interrupted, StoppedSafe
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.markdown import render_runbook
+from harness.export.plan_json import plan_data
+from harness.export.script import render_script
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.safe_points import ListHazard, find_list_hazard
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
-from harness.report.json_data import plan_data
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.plan_text import format_ranges, summary_lines
 from harness.runner import Progress, Runner
 

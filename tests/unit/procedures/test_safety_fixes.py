@@ -17,11 +17,11 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.status_precedence import is_responsive
 from harness.executor import LabExecutor
+from harness.export.script import required_functions
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps.repair import refuse_last_copy
+from harness.procedures.rules.last_copy_kept import refuse_last_copy
 from harness.rehearsal.case import Case
 from harness.rehearsal.verdict import Oracle, Verdict
-from harness.report.plan_script import required_functions
 
 SPEC = ClusterSpec(members=3, versions=V1_13_OVS_3_1)
 

@@ -11,13 +11,13 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster import CENTRAL, Database
 from harness.cluster.spec import ClusterSpec
+from harness.export.script import required_functions
 from harness.procedures import steps
 from harness.procedures.repair import repair
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
-from harness.report.plan_script import required_functions
 from tests.support.cli import SIM, ovnswap
 from tests.support.messages import labeled, mentions
 from tests.support.views import healthy, names_of

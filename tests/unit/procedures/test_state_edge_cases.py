@@ -10,13 +10,16 @@ from harness.cluster import CENTRAL, Database, health
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import NothingToDo
 from harness.procedures import remedies
+from harness.procedures.advice import direct_fixes
 from harness.procedures.planning import order_search, order_steps
+from harness.procedures.planning._order import model
 from harness.procedures.recover_errors import APPLY_EXPLANATION
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.rules.others_healthy import check_restart_keeps_quorum
+from harness.procedures.rules.queries import find_healthy_server
+from harness.procedures.rules.repair_healthy import check_removal_keeps_quorum
 from harness.procedures.steps import ClearFiles, RemoveStale, StopCentral, kubectl_ko
-from harness.procedures.steps.leadership import check_restart_keeps_quorum
 from harness.procedures.steps.projection import with_central_pods
-from harness.procedures.steps.repair import check_removal_keeps_quorum, find_healthy_server
 from tests.support.cluster_descriptions import AT, build_cluster
 
 
@@ -73,7 +76,7 @@ def test_advice_suggests_reconcile_for_unknown_address_in_node_ips():
     remedy = remedies.RemedyFinder(built.view, built.files).add_remedy(
         Check("HALFWAY", REFUSED, "listed", hosts=(AT["g"],))
     )
-    assert remedy.todo.startswith(remedies.RECONCILE_ADVICE)
+    assert remedy.todo.startswith(direct_fixes.RECONCILE_ADVICE)
 
 
 def test_restart_of_non_member_is_allowed_without_quorum():
@@ -86,7 +89,7 @@ def test_plan_is_refused_if_search_finds_no_order(monkeypatch):
     monkeypatch.setattr(
         order_steps,
         "find_best_order",
-        lambda _: order_search.SearchResult((), order_search.OrderCost(), order_search.MAX_STATES),
+        lambda _: order_search.SearchResult((), model.OrderCost(), order_search.MAX_STATES),
     )
     assert [check.id for check in plan("3", "add", "d").refusals] == ["NO-ORDER"]
 

@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 
 from harness.errors import StepFailed
+from harness.export.script import required_functions
 from harness.procedures.steps import RestartOutdated
-from harness.report.plan_script import required_functions
 from tests.support.messages import mentions
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import D, healthy

@@ -23,8 +23,8 @@ PACKAGES = ("harness", *FAKES, "scenarios")
 NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.procedures.steps", "harness.invariants")
 MAY_PRINT = ("harness.cli.app", "harness.cli.output", "harness.pytest_plugin")
 MAY_PRINT += ("harness.procedures.python_procedure",)  # Redirects the output of user code to stderr.
-MAY_PRINT += ("harness.addons.lab.sandbox.inside",)  # These are separate programs, which a script calls.
-MAY_USE_RANDOM = ("harness.tape", "harness.addons.lab.sandbox.inside")  # The sandbox seeds it for users' programs.
+MAY_PRINT += ("harness.emulator.sandbox.inside",)  # These are separate programs, which a script calls.
+MAY_USE_RANDOM = ("harness.tape", "harness.emulator.sandbox.inside")  # The sandbox seeds it for users' programs.
 IMPURE_MODULES = (
     *("asyncio", "logging", "multiprocessing", "os", "random", "secrets", "select", "selectors", "signal", "socket"),
     *("subprocess", "tempfile", "threading", "time"),

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from harness.addons.gate.report import track_record
-from harness.addons.gate.report.track_record import HAZARD_NUMBERS, TEMPLATE
+from harness.gate.report import track_record
+from harness.gate.report.track_record import HAZARD_NUMBERS, TEMPLATE
 from harness.rehearsal import corpus
 from tests.support.paths import ROOT
 

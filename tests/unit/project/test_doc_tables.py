@@ -12,13 +12,15 @@ from itertools import groupby
 
 import pytest
 
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.runbooks.command_table import COMMAND_FORMS
 from harness.cli.commands.explain import find_meanings
+from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.invariants import CATALOGUE, Grade
-from harness.procedures.planning.order_search import ModelState, OrderSearch, find_best_order
-from harness.procedures.safety_rules import RULES, NotEnforced, Route
-from harness.report.details import load_sections
+from harness.manual.topics import load_sections
+from harness.procedures.planning._order.model import ModelState
+from harness.procedures.planning.order_search import OrderSearch, find_best_order
+from harness.procedures.rules.base import NotEnforced
+from harness.procedures.safety_rules import RULES, Route
+from harness.runbooks.command_table import COMMAND_FORMS
 from tests.support import api_reference
 from tests.support.cli import ovnswap
 from tests.support.golden import REWRITE
@@ -98,13 +100,13 @@ def format_commands() -> str:
 
 
 def summarize_id(name: str) -> str:
-    """Return the summary of an ID for details.md, with a link to its finding or lint rule."""
+    """Return the summary of an ID for topics.md, with a link to its finding or lint rule."""
     anchor = to_anchor(name)
     if name in list_headings(LINT_RULES.read_text("utf-8")):
-        return f"special cases of the [lint rule](../addons/runbooks/lint/rules.md#{anchor})"
+        return f"special cases of the [lint rule](lint-rules.md#{anchor})"
     title = find_meanings(name)[0].title
     if name in list_headings(FINDINGS.read_text("utf-8")):
-        return f"{title} ([cause and remediation](../procedures/diagnosis/explanations.md#{anchor}))"
+        return f"{title} ([cause and remediation](findings.md#{anchor}))"
     return title
 
 
@@ -140,7 +142,7 @@ TABLES: dict[tuple[str, str], Callable[[], str]] = {
     ("docs/reference/safety-rules.md", "routes"): format_unenforced_rules,
     ("bench/results.md", "orders"): format_orders,
     ("docs/reference/rehearsals.md", "faults"): format_faults,
-    ("harness/report/details.md", "contents"): format_details_contents,
+    ("harness/manual/topics.md", "contents"): format_details_contents,
     ("docs/reference/steps.md", "steps"): api_reference.format_steps,
     ("docs/reference/cluster-view.md", "classes"): api_reference.format_cluster_view,
     ("docs/reference/cluster-view.md", "health"): api_reference.format_health_functions,

@@ -13,7 +13,7 @@ import pytest
 from ci import picture
 from harness.cli.app import cli
 from harness.errors import ExitCode
-from harness.report.details import load_sections
+from harness.manual.topics import load_sections
 from tests.support.cli import ovnswap
 from tests.support.pages import DETAILS, FINDINGS, LINT_RULES, list_headings, remove_code_blocks, to_anchor
 from tests.support.paths import ROOT
@@ -117,11 +117,11 @@ def test_explain_references_link_to_their_sections() -> None:
     ("text", "bad"),
     [
         ("[`ovnswap explain stubs`](#stubs)", []),
-        ("[`ovnswap explain NO-KICK`](../addons/runbooks/lint/rules.md#no-kick)", []),
+        ("[`ovnswap explain NO-KICK`](lint-rules.md#no-kick)", []),
         ("`ovnswap explain ID`", []),
         ("`ovnswap explain\nstubs`", ["stubs"]),
         ("`ovnswap explain S15`", ["S15"]),
-        ("[`ovnswap explain stubs`](details.md)", ["stubs"]),
+        ("[`ovnswap explain stubs`](topics.md)", ["stubs"]),
         ("[`ovnswap explain stubs`](#lint)", ["stubs"]),
         ("[`ovnswap explain stubs`](#missing)", ["stubs"]),
     ],

@@ -9,7 +9,6 @@ import re
 import pytest
 
 from _ovnswap_pytest.plugin import MetricsRecorder
-from harness.addons.pasted.merge import KnownCluster
 from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.runs.commands import CommandCall
 from harness.executor import Reply, Timing
@@ -19,6 +18,7 @@ from harness.invariants.base import EndState
 from harness.invariants.run_context import RunContext
 from harness.operations.backup import SavedDatabase
 from harness.operations.callbacks import Proposal
+from harness.pasted.merge import KnownCluster
 from harness.procedures import steps
 from harness.procedures.plan import Target
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally

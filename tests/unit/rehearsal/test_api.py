@@ -15,7 +15,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, Plan, Tape, create_cluster, procedures, rehearse
 from harness.errors import BadInput, OvnswapError, PlanStale, WaitTimeout
-from harness.rehearsal import campaign, determinism, forked_runs, single_run, worker_pool
+from harness.rehearsal import campaign, control_run, determinism, forked_runs, single_run, worker_pool
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.search import shrink
@@ -177,7 +177,7 @@ def test_runs_that_finish_after_stop_request_are_counted(monkeypatch: pytest.Mon
     monkeypatch.setattr(determinism, "should_repeat", lambda _: False)
     monkeypatch.setattr(campaign, "StopFlag", lambda: stop)
     monkeypatch.setattr(
-        campaign.Controls,
+        control_run.Controls,
         "attribution_reason",
         lambda _self, summary: "caused by the fault" if summary.has_failed else "",
     )

@@ -9,7 +9,6 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks import reader
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
@@ -20,6 +19,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import Verdict
+from harness.runbooks import reader
 
 OLD_NODE = "kube-ovn-control-plane3"
 SPEC = ClusterSpec(members=5, spares=1, versions=V1_13_OVS_3_1)

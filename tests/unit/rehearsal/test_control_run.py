@@ -15,20 +15,14 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import receipt, single_run
+from harness.rehearsal.campaign import Rehearsal, ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls, comparable_size, idle_cluster_case
 from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal_text import (
-    VERDICT_NAMES,
-    Rehearsal,
-    ReplayArguments,
-    rehearsal_data,
-    rehearsal_lines,
-    verdict_line,
-)
+from harness.report.rehearsal_text import VERDICT_NAMES, rehearsal_data, rehearsal_lines, verdict_line
 from tests.support import step_lookup
 from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.views import healthy

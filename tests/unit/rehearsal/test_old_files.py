@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES, cluster_variants, old_files_variants
 from harness.cluster import health
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.gate.cluster_matrix import VERSION_PROFILES, cluster_variants, old_files_variants
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ClearFiles
 from harness.rehearsal import single_run

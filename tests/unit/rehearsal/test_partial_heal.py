@@ -17,12 +17,13 @@ from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
+from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RehearsalRun, Verdict
-from harness.report.rehearsal_text import ReplayArguments, replay_command
+from harness.report.rehearsal_text import replay_command
 from harness.tape import Edit
 from tests.support import step_lookup
 from tests.support.messages import mentions

@@ -17,11 +17,12 @@ from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt
+from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
-from harness.report.rehearsal_text import ReplayArguments, replay_command
+from harness.report.rehearsal_text import replay_command
 from harness.tape import Edit
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import build_reasons, labeled, mentions, numbers_in

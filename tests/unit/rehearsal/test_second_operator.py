@@ -10,7 +10,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo
 from harness.executor import LabExecutor
-from harness.procedures import request
+from harness.procedures import membership, request
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -70,7 +70,7 @@ def test_run_is_stuck_if_rerun_cannot_be_planned(monkeypatch: pytest.MonkeyPatch
         "pause:before:operator-dies",
     )
     assert single_run.run(stopped).verdict is Verdict.DONE
-    original, calls = request.plan_removal, []
+    original, calls = membership.plan_removal, []
 
     def remove(*args: object) -> Plan:
         calls.append(args)

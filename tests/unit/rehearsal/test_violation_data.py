@@ -7,10 +7,10 @@ import pickle
 from dataclasses import replace
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.practice import is_tidiness_violation
 from harness.cluster import Database
 from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.practice import is_tidiness_violation
 from harness.invariants import Violation
 from harness.invariants.base import RunNote, find_violation_time
 from harness.procedures.request import PlanRequest

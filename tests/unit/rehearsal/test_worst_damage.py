@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
-from harness.addons.gate.subject import request_for_plan
 from harness.cluster.spec import ClusterSpec
+from harness.gate.subject import request_for_plan
 from harness.invariants import Violation
 from harness.invariants.base import RunNote
 from harness.procedures import documented, steps

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import ClusterView, Fact
+from harness.export.commands import NODE_LABEL_TEMPLATE, build_step_commands, rollback_commands, step_command_lines
+from harness.export.markdown import render_runbook
 from harness.procedures import documented, guarded
 from harness.procedures.rules.printed import RuleCheck
 from harness.procedures.steps import ClearFiles, Label, Step, Unlabel
 from harness.procedures.steps.command_lines import on_node
-from harness.report.plan_commands import NODE_LABEL_TEMPLATE, build_step_commands, rollback_commands, step_command_lines
-from harness.report.plan_markdown import render_runbook
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of
 
@@ -78,7 +78,7 @@ def test_clear_files_does_not_guess_unknown_directory() -> None:
 
 
 def test_runbook_with_commands_that_look_up_unknown_values_can_be_read_back() -> None:
-    from harness.addons.runbooks.reader import read_saved_plan
+    from harness.runbooks.reader import read_saved_plan
 
     view = view_without(*Fact)
     plan = guarded.replace(view, C, D)

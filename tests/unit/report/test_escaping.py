@@ -18,15 +18,16 @@ from typing import Any
 import pytest
 
 from harness.cluster import ClusterView, Database, Fact
+from harness.export import plan_json
+from harness.export.commands import step_command_lines
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target, load
 from harness.procedures.remedies import diagnose
 from harness.procedures.steps import Backup, RunCommand, Step
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report import json_data
-from harness.report.plan_commands import step_command_lines
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.plan_text import plan_lines
 from tests.support.diagnosis_cases import POSITIVE_CASES
 from tests.support.unchecked_steps import build_unchecked_step
@@ -155,7 +156,7 @@ def test_plan_formats_do_not_execute_payload_in_names(payload: str, scratch: Pat
         run("\n".join(runnable), scratch)
         table = plan_lines(plan, rows, commands)
         assert all(line.isprintable() for line in table), "a payload must not break a line"
-        serialized = json_data.dump(json_data.plan_data(plan, rows, view, "x" + PAYLOADS[payload], ()))
+        serialized = json_data.dump(plan_json.plan_data(plan, rows, view, "x" + PAYLOADS[payload], ()))
         assert load(serialized, "plan").steps == plan.steps
         assert json.loads(serialized)["forecast"][0]["commands"] == list(commands[0])
 

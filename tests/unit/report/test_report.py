@@ -14,10 +14,13 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from harness.addons.runbooks.reader import read_saved_plan
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
 from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
 from harness.errors import BadInput, ExitCode, Refused
+from harness.export.commands import step_command_lines, step_commands
+from harness.export.markdown import render_runbook
+from harness.export.rollback import find_rollbacks
+from harness.export.script import render_script
 from harness.invariants import Violation
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
@@ -30,10 +33,6 @@ from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
 from harness.report import terminal, text
-from harness.report.exports.rollback import find_rollbacks
-from harness.report.plan_commands import step_command_lines, step_commands
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from harness.report.plan_text import assign_phases, format_tolerance, plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines
@@ -41,6 +40,7 @@ from harness.report.status import build_status_report
 from harness.report.text import headline
 from harness.report.wording import format_margins
 from harness.report.wrapping import wrap_command, wrap_if_prose
+from harness.runbooks.reader import read_saved_plan
 from harness.runner import Progress
 from harness.runner.end_check import EndCheckResult
 from harness.util.durations import format_clock_with_hours, format_minutes

@@ -13,12 +13,12 @@ from harness.cli.commands.guide import step_lines
 from harness.cluster import Fact
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.markdown import render_runbook
+from harness.export.plan_json import plan_data
+from harness.export.rollback import find_rollbacks, format_reverse_commands
+from harness.export.script import render_script
 from harness.procedures import documented, guarded
 from harness.procedures.steps import DrainNode, Remove, ResumeRollout
-from harness.report.exports.rollback import find_rollbacks, format_reverse_commands
-from harness.report.json_data import plan_data
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)

@@ -9,8 +9,8 @@ import subprocess
 import pytest
 
 from harness.cluster import CENTRAL, saved_fields
+from harness.export.script import required_functions
 from harness.procedures.steps import SetMinReadySeconds
-from harness.report.plan_script import required_functions
 from tests.support.views import healthy
 
 ANNOTATION = saved_fields.ANNOTATIONS_BY_FIELD[saved_fields.MIN_READY_SECONDS]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.report.plan_script import required_functions
+from harness.export.script import required_functions
 
 POD = "one|node1|10.0.0.1|Running|True|2026-01-01||"
 LIST_PODS = f"*'get pod'*) echo '{POD}' ;;"
@@ -75,7 +75,7 @@ def test_script_does_not_overwrite_run_records_that_it_cannot_read(tmp_path):
 @pytest.mark.parametrize("code", [0, 137])
 def test_collect_marks_failed_listing(tmp_path, code):
     """The reader of cluster files treats a listing with a line that starts with ``ls:`` as unknown."""
-    source = resources.files("harness.addons.pasted.collect").joinpath("collect.sh").read_text(encoding="utf-8")
+    source = resources.files("harness.pasted.collect").joinpath("collect.sh").read_text(encoding="utf-8")
     inside = re.search(r"^inside='(.*?)^'", source, re.DOTALL | re.MULTILINE)[1]
     unused = dict.fromkeys(("ovn_appctl", "ovsdb_tool", "ovsdb_server"), "true")
     done = run(tmp_path, inside, ls=f"exit {code}", **unused)

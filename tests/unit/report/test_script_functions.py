@@ -13,8 +13,8 @@ import pytest
 from harness.cluster import Database, raft_status
 from harness.cluster.addresses import host_of
 from harness.cluster.view import PendingServer
+from harness.export.script import _load_functions, required_functions
 from harness.procedures.steps import RestartOutdated
-from harness.report.plan_script import _load_functions, required_functions
 from tests.support.messages import mentions
 from tests.support.views import C, healthy
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.report.plan_script import required_functions
+from harness.export.script import required_functions
 
 CALLS = ("clear_files node1 192.0.2.1", "set_aside nb node1 192.0.2.1")
 STUBS = """still_member() { :; }; can_start_on() { :; }; has_recovered() { false; }

@@ -9,7 +9,6 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, executors, rehearse, scenario
-from harness.addons.runbooks.execution.script_run import run_script
 from harness.cluster import Database
 from harness.cluster.names import CONTROLLER
 from harness.cluster.sizes import DatabaseSizes
@@ -20,6 +19,7 @@ from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures import documented, guarded
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.verdict import Verdict
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)

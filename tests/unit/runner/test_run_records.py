@@ -14,15 +14,16 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import REFUSED, Check
-from harness.errors import Interrupted, Refused, StepFailed
-from harness.executor import Capability, Reply, WaitTimeout
+from harness.cluster.recording import MarkKind, RecordedMessage
+from harness.errors import Interrupted, Refused, StepFailed, WaitTimeout
+from harness.executor import Capability, Reply
 from harness.invariants import Monitor, RunContext
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.runner import Progress, RunResult, StepOutcome, run, write_probe
 from harness.runner.audit import AuditTrail
 from harness.runner.journal import FileJournal
-from harness.runner.recorder import MarkKind, RecordedMessage, RunRecorder
+from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, end_state, last_copies
 from harness.runner.write_probe import ProbeHistory, WriteProbe
 from tests.support.cluster_descriptions import AT, build_cluster

@@ -11,9 +11,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.executor import Executor, LabExecutor, RowAccess
+from harness.executor import MUTATING_METHODS, Executor, LabExecutor, RowAccess
 from harness.executors import create
-from harness.invariants.actions import MUTATING_METHODS
 from harness.procedures import guarded
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.recorder import RunRecorder

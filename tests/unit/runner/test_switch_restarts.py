@@ -18,6 +18,7 @@ from harness.cluster.kube_objects import parse_pod
 from harness.cluster.ovs_restart.counting import RestartCounter, SwitchRestarts
 from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.export.plan_json import plan_data
 from harness.procedures import guarded, steps
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Target
@@ -26,8 +27,7 @@ from harness.procedures.switch_forecast import forecast_switch_restarts
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.durations import estimate_durations
-from harness.report.json_data import plan_data
-from harness.report.plan_markdown import format_workload_impact
+from harness.report.plan_impact import format_workload_impact
 from harness.report.plan_text import summary_lines
 from tests.support.operations.backend_adapter import connect_kube_executor
 

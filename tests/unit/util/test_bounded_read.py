@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.controllers.manifests import load_manifests
-from harness.addons.gate.procedure_modules import parse_module
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files
+from harness.gate.controllers.manifests import load_manifests
+from harness.project.procedure_modules import parse_module
 from harness.rehearsal import corpus
 from harness.runner import journal
 from harness.util.bounded_read import read_bounded, read_tail

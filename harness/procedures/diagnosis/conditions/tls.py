@@ -8,7 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, chart_values
 from harness.cluster.kube_ovn_releases import keeps_raft_on_tcp
 from harness.cluster.preflight import Check
 from harness.cluster.running_releases import find_central_releases
-from harness.cluster.tls import is_tls_enabled as is_tls_enabled  # noqa: PLC0414
+from harness.cluster.tls import is_tls_enabled
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers

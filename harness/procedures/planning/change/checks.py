@@ -10,8 +10,8 @@ from harness.cluster.preflight import Check
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.diagnosis import node_lists, plan_checks
 from harness.procedures.planning import lookup
+from harness.procedures.planning._order.model import CommandKind
 from harness.procedures.planning.change.nodes import Change, is_alive
-from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder
 from harness.procedures.planning.validation import NO_ORDER
 from harness.procedures.steps import SetEnv, Step

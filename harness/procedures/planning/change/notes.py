@@ -9,9 +9,9 @@ from harness.cluster.running_releases import find_deleting_release
 from harness.cluster.sizes import database_sizes
 from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.planning import lookup
+from harness.procedures.planning._order.model import CommandKind
 from harness.procedures.planning._order.node_sets import contains, size
 from harness.procedures.planning.change.nodes import Change, is_alive
-from harness.procedures.planning.order_search import CommandKind
 from harness.procedures.planning.order_steps import ChosenOrder, choose_order
 from harness.util.phrases import count_noun
 

@@ -9,9 +9,10 @@ from collections.abc import Callable
 from typing import Any
 
 from harness.cluster import kube_objects
+from harness.executors.backend import ApiRequestError
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import docker
-from harness.executors.kube.api import STRATEGIC_MERGE, ApiRequestError
+from harness.executors.kube.api import STRATEGIC_MERGE
 from tests.support.conformance.kube.protocol import DEFAULT_TIMEOUT, NODES, Deletions, ObservedPod, WorkloadSpec
 
 NAMESPACE = "conformance"

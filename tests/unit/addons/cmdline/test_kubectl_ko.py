@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons import lab
+from harness import emulator
 from harness.cluster import Database
 from harness.procedures.steps import kubectl_ko
 from tests.support.stub_executor import StubExecutor
@@ -26,7 +26,7 @@ def set_leader_label(cluster: Cluster, component: str, name: str, value: str) ->
 def test_lab_plugin_prints_same_error_without_leader(tmp_path: Path, database: Database) -> None:
     (tmp_path / "kubectl").write_text("#!/bin/sh\n")
     (tmp_path / "kubectl").chmod(0o755)
-    plugin = Path(lab.__file__).parent / "programs" / "kubectl-ko"
+    plugin = Path(emulator.__file__).parent / "programs" / "kubectl-ko"
     path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
     process = subprocess.run(
         ["sh", plugin, database.value, "status"], env=path, capture_output=True, text=True, check=False

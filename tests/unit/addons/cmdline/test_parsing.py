@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.cmdline import bash_grammar, kubectl_options
+from harness.shell.cmdline import bash_grammar, kubectl_options
 from tests.support.cli import OLD_NODE, ovnswap
 
 

@@ -6,10 +6,10 @@ import shlex
 
 import pytest
 
-from harness.addons.cmdline.normalize import normalize_command, split_namespace
-from harness.addons.cmdline.read_only import is_irrelevant_command
-from harness.addons.pasted.command_effects import NOTHING, SERVERS, changed_parts
-from harness.addons.runbooks.command_table import RunbookCommand, parse_command
+from harness.pasted.command_effects import NOTHING, SERVERS, changed_parts
+from harness.runbooks.command_table import RunbookCommand, parse_command
+from harness.shell.cmdline.normalize import normalize_command, split_namespace
+from harness.shell.cmdline.read_only import is_irrelevant_command
 
 
 @pytest.mark.parametrize(

@@ -10,20 +10,21 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.gate.baselines.approvals import APPROVALS_FILE, ComparisonFinding, apply_approvals, parse_approvals
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import gate_plan
-from harness.addons.gate.report.github import format_annotations, format_job_summary
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report
-from harness.addons.gate.result import FAILED, PASSED, FailureMode, GateResult
-from harness.addons.gate.subject import Subject, built_in_subjects
-from harness.addons.runbooks.lint import ERROR, LintFinding
 from harness.errors import BadInput
+from harness.gate.baselines.approvals import ComparisonFinding, apply_approvals, parse_approvals
+from harness.gate.baselines.read_files import APPROVALS_FILE
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.report.github import format_annotations, format_job_summary
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import FAILED, PASSED, FailureMode, GateResult
+from harness.gate.subject import Subject, built_in_subjects
 from harness.rehearsal import single_run
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
+from harness.runbooks.lint import ERROR, LintFinding
 from tests.support.cli import error_message, ovnswap
 from tests.support.gate import SINGLE_RUN
 from tests.support.harmless_edits import EDITS

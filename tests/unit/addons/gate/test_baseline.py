@@ -10,17 +10,18 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.addons.gate import engine
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.report.github import format_annotations, format_job_summary
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report, gate_data
-from harness.addons.gate.result import FAILED, GateResult
-from harness.addons.gate.stages import generate_single_fault_cases, select_gate_faults
-from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.errors import BadInput
+from harness.gate import _stage_runner, engine
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.report.github import format_annotations, format_job_summary
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.result import FAILED, GateResult
+from harness.gate.settings import GateSettings
+from harness.gate.stages import generate_single_fault_cases, select_gate_faults
+from harness.gate.subject import Subject, built_in_subjects
 from harness.procedures import steps
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
@@ -138,7 +139,7 @@ def test_share_budget_divides_budget_among_procedures(
 
     def record_budget(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
         budgets.append(settings.budget)
-        return engine.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
+        return _stage_runner.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
 
     monkeypatch.setattr(engine, "gate_plan", record_budget)
     ovnswap("gate", "guarded", "--time-budget", "90s", *options)

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks.execution.script_run import sandbox_unavailable_reason
-from harness.addons.runbooks.unreached import Effect, find_changing_commands, find_effects
 from harness.errors import ExitCode
+from harness.runbooks.execution.script_run import sandbox_unavailable_reason
+from harness.runbooks.unreached import Effect, find_changing_commands, find_effects
 from tests.support.cli import ovnswap
 
 K = "kubectl -n kube-system"

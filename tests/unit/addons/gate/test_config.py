@@ -8,10 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.config import MAX_CONFIG_BYTES, Statement, find_config, load_config
 from harness.cli.commands import gate
 from harness.errors import BadInput, ExitCode
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.project.config import MAX_CONFIG_BYTES, Statement, load_config
+from harness.project.find import find_config
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 from tests.support.paths import TRANSCRIPTS_DIR

@@ -1,4 +1,4 @@
-"""Tests for the assumptions by which :mod:`harness.addons.gate.mutation.scoring` classifies mutants as equivalent."""
+"""Tests for the assumptions by which :mod:`harness.gate.mutation.scoring` classifies mutants as equivalent."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from itertools import product
 
 import pytest
 
-from harness.addons.gate.mutation import clusters
-from harness.addons.gate.mutation.clusters import MutantCluster
-from harness.addons.gate.mutation.scoring import explain_equivalence
-from harness.addons.gate.subject import built_in_subjects
 from harness.cluster import CENTRAL, ClusterView, Versions, rollout_order
 from harness.cluster.health import majority
 from harness.errors import OvnswapError
+from harness.gate.mutation import clusters
+from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation.scoring import explain_equivalence
+from harness.gate.subject import built_in_subjects
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan

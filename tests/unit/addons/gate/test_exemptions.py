@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate._exemptions import PlanExemptions
-from harness.addons.gate._scripts.controls import ScriptExemptions
-from harness.addons.gate._scripts.summary import summarize_script_run
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.result import is_failed_run
-from harness.addons.gate.script_campaign import SCRIPT_REQUEST, Script
-from harness.addons.gate.script_stages import gate_program
-from harness.addons.gate.stages import select_applicable_clusters
-from harness.addons.gate.subject import Subject, built_in_subjects
 from harness.cluster.spec import ClusterSpec
+from harness.gate._exemptions import PlanExemptions
+from harness.gate._scripts.controls import ScriptExemptions
+from harness.gate._scripts.summary import summarize_script_run
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.result import is_failed_run
+from harness.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.gate.script_stages import gate_program
+from harness.gate.stages import select_applicable_clusters
+from harness.gate.subject import Subject, built_in_subjects
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run

@@ -12,15 +12,15 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import gate_plan
-from harness.addons.gate.subject import subjects_from_file
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors import create
+from harness.export import commands, markdown, script
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.subject import subjects_from_file
 from harness.procedures import guarded
-from harness.report import plan_markdown, plan_script
 from tests.support.cli import OLD_NODE, SIM, error_message, ovnswap
 from tests.support.gate import SINGLE_RUN
 from tests.support.released_files import RELEASED_DIR
@@ -32,21 +32,21 @@ FOLLOWER = "kube-ovn-control-plane3"
 
 def rewrite_commands(monkeypatch: pytest.MonkeyPatch, edit: Callable[[str], str]) -> None:
     """Make new runbooks contain other commands for the same steps, as those of another release would."""
-    original = plan_markdown.step_commands
+    original = commands.step_commands
 
     def edited(*arguments):
         return tuple(
             tuple(replace(line, command=edit(line.command)) for line in lines) for lines in original(*arguments)
         )
 
-    monkeypatch.setattr(plan_markdown, "step_commands", edited)
+    monkeypatch.setattr(markdown, "step_commands", edited)
 
 
 def export(path: Path) -> str:
     with closing(create("sim", ClusterSpec(members=3, spares=1, versions=V1_13_OVS_3_1))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
-    render = plan_script.render_script if path.suffix == ".sh" else plan_markdown.render_runbook
+    render = script.render_script if path.suffix == ".sh" else markdown.render_runbook
     path.write_text(render(plan, plan.forecast(view), view), encoding="utf-8")
     return str(path)
 
@@ -73,9 +73,9 @@ def test_gate_fails_runbook_whose_commands_differ_from_its_steps(tmp_path: Path,
 
 def test_rehearse_injects_no_faults_if_script_fails_without_them(tmp_path: Path, monkeypatch) -> None:
     """After a fault, the operator finishes the change with ovnswap, which would hide that the script always stops."""
-    original = plan_script.required_functions
+    original = script.required_functions
     broken = "\nback_up() { fail 'no backup'; }\n"
-    monkeypatch.setattr(plan_script, "required_functions", lambda *args, **options: original(*args, **options) + broken)
+    monkeypatch.setattr(script, "required_functions", lambda *args, **options: original(*args, **options) + broken)
     path = export(tmp_path / "plan.sh")
     result = ovnswap("rehearse", path, "--runs", "2", "--jobs", "1")
     assert result.exit_code != ExitCode.OK
@@ -144,7 +144,7 @@ def test_runbook_is_gated_on_releases_with_its_deletion_order(minor: int, is_tes
     with closing(create("sim", ClusterSpec(versions=Versions((1, minor), "v1.13.15", "3.1")))) as lab:
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
-    (subject,) = subjects_from_file(plan_markdown.render_runbook(plan, plan.forecast(view), view).encode(), "plan.md")
+    (subject,) = subjects_from_file(markdown.render_runbook(plan, plan.forecast(view), view).encode(), "plan.md")
     variants = gate_plan(subject, replace(SINGLE_RUN, profiles=VERSION_PROFILES)).variants
     assert {variant.versions.kubernetes == (1, 20) for variant in variants} == {is_tested_on_1_20}
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate.baselines.approvals import APPROVALS_FILE
 from harness.cluster.ovs_restart.counting import SwitchRestarts
+from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.rehearsal.case import PlannedFault, Position
 from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.report.switch_text import describe_skipped_handovers

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.gate._exemptions import PlanExemptions
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES, cluster_variants
-from harness.addons.gate.subject import built_in_subjects
+from harness.gate._exemptions import PlanExemptions
+from harness.gate.cluster_matrix import VERSION_PROFILES, cluster_variants
+from harness.gate.subject import built_in_subjects
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault

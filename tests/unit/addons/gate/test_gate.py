@@ -13,9 +13,11 @@ from xml.etree import ElementTree
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate import comparison
-from harness.addons.gate._exemptions import find_single_fault_exemption
-from harness.addons.gate.cluster_matrix import (
+from harness.cluster import DATABASES, Versions
+from harness.errors import BadInput
+from harness.gate import comparison
+from harness.gate._exemptions import find_single_fault_exemption
+from harness.gate.cluster_matrix import (
     FIRST,
     FOLLOWER,
     LEADER,
@@ -25,21 +27,15 @@ from harness.addons.gate.cluster_matrix import (
     cluster_variants,
     find_target_node,
 )
-from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import (
-    format_failure_headline,
-    format_gate_report,
-    format_replay_command,
-    gate_data,
-)
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
-from harness.addons.gate.script_stages import gate_runbook
-from harness.addons.gate.subject import built_in_subjects, subjects_from_file
-from harness.cluster import DATABASES, Versions
-from harness.errors import BadInput
+from harness.gate.engine import gate_plan
+from harness.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_failure_headline, format_gate_report, format_replay_command, gate_data
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
+from harness.gate.script_stages import gate_runbook
+from harness.gate.settings import GateSettings
+from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -395,7 +391,7 @@ def test_replay_command_fails_if_script_stalls_writes() -> None:
 
 
 def test_gate_names_ovs_bug_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("harness.addons.gate.engine.explain_ovs_bug", lambda *_: "a known bug")
+    monkeypatch.setattr("harness.gate.engine.explain_ovs_bug", lambda *_: "a known bug")
     result = gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
     assert "a known bug" in "\n".join(format_gate_report([result]))
     assert gate_data([result])["subjects"][0]["stories"][0]["ovsBug"] == "a known bug"

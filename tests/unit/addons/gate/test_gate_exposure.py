@@ -9,16 +9,17 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
-from harness.addons.gate import script_campaign
-from harness.addons.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.addons.gate.cases.first_round import split_first_round
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.report.github import format_job_summary
-from harness.addons.gate.report.text import format_gate_report, gate_data
-from harness.addons.gate.stages import StageCase, generate_single_fault_cases, select_applicable_clusters
-from harness.addons.gate.subject import built_in_subjects
 from harness.cluster.spec import ClusterSpec
+from harness.gate import script_campaign
+from harness.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
+from harness.gate.cases.first_round import split_first_round
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.report.github import format_job_summary
+from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.settings import GateSettings
+from harness.gate.stages import StageCase, generate_single_fault_cases, select_applicable_clusters
+from harness.gate.subject import built_in_subjects
 from harness.rehearsal.case import PlannedFault, Position
 from tests.support.cli import ovnswap
 

@@ -7,13 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.gate import corpus_stage
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.result import PASSED
-from harness.addons.gate.script_stages import gate_runbook
-from harness.addons.gate.subject import built_in_subjects, subjects_from_file
 from harness.errors import BadInput
+from harness.gate import corpus_stage
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.result import PASSED
+from harness.gate.script_stages import gate_runbook
+from harness.gate.settings import GateSettings
+from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal import corpus
 from harness.rehearsal.case import PlannedFault
 from tests.support.cli import error_of, ovnswap

@@ -6,8 +6,8 @@ from itertools import islice
 import pytest
 
 from bench.first_failure.bugs import BUGS
-from harness.addons.gate.stages import generate_single_fault_cases, select_gate_faults
-from harness.addons.gate.subject import built_in_subjects
+from harness.gate.stages import generate_single_fault_cases, select_gate_faults
+from harness.gate.subject import built_in_subjects
 from harness.procedures import steps
 from harness.rehearsal.search import single_faults
 from tests.support.cli import ovnswap

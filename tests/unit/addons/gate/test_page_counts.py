@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.gate.engine import GateSettings, gate_plan
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report
-from harness.addons.gate.result import GateResult, StageResult, compute_metrics
-from harness.addons.gate.subject import Subject
+from harness.gate.engine import gate_plan
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import GateResult, StageResult, compute_metrics
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject
 from tests.support.messages import labeled, mentions
 
 

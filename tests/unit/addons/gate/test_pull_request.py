@@ -8,24 +8,23 @@ from itertools import takewhile
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.baselines.approvals import PullRequestApproval, apply_approvals
-from harness.addons.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
-from harness.addons.gate.baselines.fault_mapping import map_faults
-from harness.addons.gate.baselines.inheritance import explain_new_failure
-from harness.addons.gate.baselines.inherited_gaps import inherit_gaps
-from harness.addons.gate.engine import GateSettings, StageRunner
-from harness.addons.gate.report.github import format_annotations, format_job_summary
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED
-from harness.addons.gate.settings import PullRequest
-from harness.addons.gate.stages import StageCase, build_stages
-from harness.addons.gate.subject import Subject, built_in_subjects
-from harness.addons.lab.sandbox.unsupported import UnsupportedCommand
-from harness.addons.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
 from harness.cluster import Database, Versions
 from harness.cluster.event_tags import Event, EventKind
+from harness.emulator.sandbox.unsupported import UnsupportedCommand
+from harness.gate._stage_runner import StageRunner
+from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals
+from harness.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
+from harness.gate.baselines.fault_mapping import map_faults
+from harness.gate.baselines.inheritance import explain_new_failure
+from harness.gate.baselines.inherited_gaps import inherit_gaps
+from harness.gate.report.github import format_annotations, format_job_summary
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
+from harness.gate.settings import GateSettings, PullRequest
+from harness.gate.stages import StageCase, build_stages
+from harness.gate.subject import Subject, built_in_subjects
 from harness.invariants import Violation
 from harness.invariants.write_outage import WriteOutage
 from harness.procedures.request import PlanRequest
@@ -33,6 +32,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
+from harness.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, build_line_finding
 from tests.support.cli import ovnswap
 from tests.support.gate import succeed
 from tests.support.messages import mentions

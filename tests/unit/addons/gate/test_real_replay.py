@@ -8,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate import real_replay
-from harness.addons.gate.cluster_matrix import cluster_variants
-from harness.addons.gate.result import FailureMode
 from harness.cluster.recording import RecordedAttempt, RecordedStep, Recording
 from harness.cluster.spec import ClusterSpec
+from harness.gate import real_replay
+from harness.gate.cluster_matrix import cluster_variants
+from harness.gate.result import FailureMode
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict

@@ -6,15 +6,16 @@ from itertools import takewhile
 
 import pytest
 
-from harness.addons.gate._export_versions import list_candidate_profiles, select_export_profiles
-from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import GateSettings, StageRunner
-from harness.addons.gate.report.text import format_gate_report, gate_data
-from harness.addons.gate.result import FAILED, PASSED
-from harness.addons.gate.stages import build_plan_stages, select_applicable_clusters
-from harness.addons.gate.subject import built_in_subjects, subjects_from_file
 from harness.cluster import Database
+from harness.gate._export_versions import list_candidate_profiles, select_export_profiles
+from harness.gate._stage_runner import StageRunner
+from harness.gate.cases.selection import CaseSelection, Shard
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.result import FAILED, PASSED
+from harness.gate.settings import GateSettings
+from harness.gate.stages import build_plan_stages, select_applicable_clusters
+from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import Verdict
 from tests.support.gate import exported, succeed

@@ -11,19 +11,19 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import create_cluster, procedures
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import gate_plan
-from harness.addons.gate.report.github import format_annotations
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.result import GateResult
-from harness.addons.gate.script_stages import gate_runbook
-from harness.addons.gate.subject import subjects_from_file
-from harness.addons.runbooks.lint.report import build_sarif
 from harness.cluster.recording import MarkKind
 from harness.cluster.spec import ClusterSpec
+from harness.export.markdown import render_runbook
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import gate_plan
+from harness.gate.report.github import format_annotations
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.result import GateResult
+from harness.gate.script_stages import gate_runbook
+from harness.gate.subject import subjects_from_file
 from harness.report.page import render
-from harness.report.plan_markdown import render_runbook
+from harness.runbooks.lint.report import build_sarif
 from tests.support.gate import SINGLE_RUN, upstream
 from tests.support.html_page import Reader
 

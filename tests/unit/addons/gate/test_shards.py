@@ -6,11 +6,12 @@ from collections import Counter
 import pytest
 
 from bench.first_failure.bugs import BUGS
-from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.engine import GateSettings, StageRunner
-from harness.addons.gate.stages import build_plan_stages
-from harness.addons.gate.subject import built_in_subjects
 from harness.errors import BadInput
+from harness.gate._stage_runner import StageRunner
+from harness.gate.cases.selection import CaseSelection, Shard
+from harness.gate.settings import GateSettings
+from harness.gate.stages import build_plan_stages
+from harness.gate.subject import built_in_subjects
 from harness.rehearsal.receipt import FIRST_ROUND
 from tests.support.cli import error_of, ovnswap
 from tests.support.gate import succeed

@@ -7,16 +7,16 @@ from itertools import combinations
 
 import pytest
 
-from harness.addons.gate.cases.selection import CaseSelection, Shard
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import format_gate_report
-from harness.addons.gate.result import GateMetrics, GateResult, StageResult
-from harness.addons.gate.subject import built_in_subjects
-from harness.addons.runbooks.lint import ERROR, WARNING, LintFinding
-from harness.addons.runbooks.lint.rules import NO_BACKUP
+from harness.gate.cases.selection import CaseSelection, Shard
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import GateMetrics, GateResult, StageResult
+from harness.gate.subject import built_in_subjects
 from harness.procedures import guarded, steps
 from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.report.page import render
+from harness.runbooks.lint import ERROR, WARNING, LintFinding
+from harness.runbooks.lint.rules import NO_BACKUP
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.messages import labeled
 

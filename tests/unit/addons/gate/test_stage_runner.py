@@ -8,16 +8,17 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.addons.gate._exemptions import ExemptionCheck, find_pair_exemption
-from harness.addons.gate.cases.selection import CaseSelection
-from harness.addons.gate.engine import GateSettings, StageRunner
-from harness.addons.gate.report.github import format_job_summary
-from harness.addons.gate.report.junit import format_junit
-from harness.addons.gate.report.page import gate_page
-from harness.addons.gate.report.text import gate_data, verdict_line
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.addons.gate.stages import StageCase, build_stages
-from harness.addons.gate.subject import built_in_subjects
+from harness.gate._exemptions import ExemptionCheck, find_pair_exemption
+from harness.gate._stage_runner import StageRunner
+from harness.gate.cases.selection import CaseSelection
+from harness.gate.report.github import format_job_summary
+from harness.gate.report.junit import format_junit
+from harness.gate.report.page import gate_page
+from harness.gate.report.text import gate_data, verdict_line
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
+from harness.gate.settings import GateSettings
+from harness.gate.stages import StageCase, build_stages
+from harness.gate.subject import built_in_subjects
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import ALL, FIRST_ROUND, LESS

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from harness.addons.gate.baselines.step_changes import StepChanges, compare_steps
-from harness.addons.gate.cluster_matrix import DEFAULT_SPEC
-from harness.addons.gate.subject import Subject, built_in_subjects, subjects_from_file
-from harness.addons.runbooks.lint import ERROR, WARNING
 from harness.cluster import CENTRAL, Database
+from harness.gate.baselines.step_changes import StepChanges, compare_steps
+from harness.gate.cluster_matrix import DEFAULT_SPEC
+from harness.gate.subject import Subject, built_in_subjects, subjects_from_file
 from harness.procedures import steps
 from harness.procedures.steps import Step
+from harness.runbooks.lint import ERROR, WARNING
 
 Edit = Callable[[list[Step]], list[Step]]
 (GUARDED,) = built_in_subjects("guarded:remove")

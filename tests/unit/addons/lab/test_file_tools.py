@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
 from harness.cluster.spec import ClusterSpec
+from harness.runbooks.execution.script_run import INTERPRETED, run_script
 
 
 @pytest.mark.parametrize(

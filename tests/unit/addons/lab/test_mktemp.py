@@ -11,9 +11,9 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.nodes.containers import Containers
-from harness.addons.lab.shell.interpreter import Input, Streams
+from harness.emulator.clock import LabClock
+from harness.emulator.nodes.containers import Containers
+from harness.shell.interpreter import Input, Streams
 
 
 def run_on_node(script, *arguments):

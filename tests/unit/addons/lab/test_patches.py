@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fake_kube import patches, selectors
-from harness.addons.lab.kube.requests import apply_json_patch
+from harness.emulator.kube.requests import apply_json_patch
 
 CONTAINER = {"name": "a", "env": [{"name": "X", "value": "1"}, {"name": "Y", "value": "2"}], "args": ["x"]}
 

@@ -9,8 +9,8 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
-from harness.addons.lab.clock import REQUEST_DURATION
-from harness.addons.lab.sandbox.clock import SandboxClock
+from harness.emulator.clock import REQUEST_DURATION
+from harness.emulator.sandbox.clock import SandboxClock
 
 
 @pytest.mark.parametrize(("requests", "has_ended"), [(1, False), (3, True)])

@@ -7,8 +7,8 @@ from contextlib import closing
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab.sandbox.clock import SETTLE_TIME, SandboxClock
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.sandbox.clock import SETTLE_TIME, SandboxClock
 
 SCHEDULING_DELAY = 3 * SETTLE_TIME
 """How long a busy host keeps the client from running after its request, in seconds."""

@@ -16,17 +16,17 @@ from ci.pinned import V1_13_OVS_3_1
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
-from harness.addons.lab.clock import LabClock
-from harness.addons.lab.kube.objects import LabObjects
-from harness.addons.lab.nodes.containers import Containers, NotRunning
-from harness.addons.lab.shell import interpreter
-from harness.addons.lab.shell.interpreter import Streams
 from harness.cluster import CENTRAL, Database, backup_file
 from harness.cluster.chassis import delete_command
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.clock import LabClock
+from harness.emulator.kube.objects import LabObjects
+from harness.emulator.nodes.containers import Containers, NotRunning
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import FoundCluster
+from harness.shell import interpreter
+from harness.shell.interpreter import Streams
 from harness.util.quoting import restrict_to_node
 from tests.support.messages import mentions
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.addons.lab.shell.interpreter import Unknown
-from harness.addons.lab.shell.options import parse_options
+from harness.shell.errors import Unknown
+from harness.shell.options import parse_options
 
 KNOWN, IGNORED = "r|R|recursive f t|target= color=?", "v|verbose m|mode="
 

@@ -9,13 +9,13 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.lab.clock import ScriptClock
-from harness.addons.lab.nodes.containers import Containers
-from harness.addons.lab.operator_shell import run_to_completion
-from harness.addons.lab.shell.interpreter import Input, Streams
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.clock import ScriptClock
+from harness.emulator.nodes.containers import Containers
+from harness.emulator.operator_shell import run_to_completion
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.shell.interpreter import Input, Streams
 
 NODE = ClusterSpec(versions=V1_13_OVS_3_1).node_names()[1]
 

@@ -9,9 +9,9 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.lab.kube.objects import LabObjects
-from harness.addons.lab.kube.requests import Object, RequestHandlers, ResponseOptions, parse_target
-from harness.addons.lab.nodes.backends import create_clock
+from harness.emulator.kube.objects import LabObjects
+from harness.emulator.kube.requests import Object, RequestHandlers, ResponseOptions, parse_target
+from harness.emulator.nodes.backends import create_clock
 from tests.support.lab.session import SPEC, SPEED
 
 CONFIG_MAPS = parse_target("/api/v1/namespaces/default/configmaps")

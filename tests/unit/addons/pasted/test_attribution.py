@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import DATABASES, Database, Fact
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import BadInput, NothingToDo, Refused
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import documented, guarded
 from harness.procedures.remedies import diagnose
 from harness.procedures.repair import repair

@@ -7,11 +7,13 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Database, Fact, ServerEntry, health
 from harness.cluster.raft_status import render
 from harness.cluster.runs.symptom import NO_LEADER
 from harness.errors import BadInput
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (
     ADDRESSES,

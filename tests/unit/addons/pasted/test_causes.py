@@ -7,11 +7,13 @@ import re
 
 import pytest
 
-from harness.addons.pasted.facts import PASTE_ADVICE
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Fact
 from harness.cluster.preflight import Check
 from harness.errors import BadInput
+from harness.pasted.facts import PASTE_ADVICE
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.messages import mentions

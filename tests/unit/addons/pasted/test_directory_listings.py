@@ -7,8 +7,10 @@ import re
 
 import pytest
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import DATABASES, Database
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.pasted.real_listings import RECORDING, SIZES, UNKNOWN_UNIT, generate_listings
 
 PODS = """$ kubectl -n kube-system get pod -o wide

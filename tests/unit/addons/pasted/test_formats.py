@@ -9,9 +9,10 @@ from collections.abc import Callable
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView
 from harness.errors import BadInput
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB
 
 PARTS = {"pods": POD_TABLE, "nodes": NODE_TABLE, "nb": NB, "sb": SB}

@@ -10,11 +10,12 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView
 from harness.cluster.addresses import host_of, is_ip, is_raft_address
 from harness.cluster.object_names import is_label, is_object_name
 from harness.errors import BadInput
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB, as_json_list, objects
 
 OBJECTS = as_json_list(objects())

@@ -9,9 +9,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from harness.addons.pasted.collect import collection_time
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.errors import BadInput, Refused
+from harness.pasted.collect import collection_time
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import CENTRAL, DATABASES
 from harness.errors import Refused
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import guarded
 from harness.procedures.remedies import diagnose
 from tests.support.pasted.outputs import (

@@ -11,9 +11,11 @@ import re
 import pytest
 
 from ci.searches.state import SearchCase
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Remark
 from harness.errors import BadInput, Refused
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report import text

@@ -18,7 +18,8 @@ from hypothesis import strategies as st
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster
 from harness.cluster.logs.certificates import parse_bundle_digest, parse_chain_check
-from harness.cluster.logs.lines import Severity, add_handshake_peers, parse_log_line
+from harness.cluster.logs.lines import add_handshake_peers, parse_log_line
+from harness.cluster.logs.severity import Severity
 from harness.errors import ExitCode
 from harness.procedures.diagnosis._log_context import _rate
 from tests.support.cli import ovnswap

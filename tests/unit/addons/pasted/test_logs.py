@@ -6,10 +6,11 @@ import re
 
 import pytest
 
-from harness.addons.pasted.facts import PASTE_ADVICE
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster.logs.lines import MEANINGS
 from harness.errors import BadInput
+from harness.pasted.facts import PASTE_ADVICE
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.diagnosis import CATALOGUE
 from harness.procedures.remedies import diagnose
 from tests.support.messages import mentions

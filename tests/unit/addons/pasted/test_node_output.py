@@ -6,11 +6,12 @@ from contextlib import suppress
 
 import pytest
 
-from harness.addons.pasted.collect import redact
-from harness.addons.pasted.reader import Text, gather_facts
 from harness.cluster import NodeFiles
 from harness.cluster.file_source import FileSource
 from harness.errors import BadInput
+from harness.pasted.collect import redact
+from harness.pasted.facts import gather_facts
+from harness.pasted.transcript import Text
 from tests.support.paths import TRANSCRIPTS_DIR
 
 OUTPUTS = {

@@ -7,9 +7,11 @@ import json
 import pytest
 import yaml
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import Fact
 from harness.errors import BadInput
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (

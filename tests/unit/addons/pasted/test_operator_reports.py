@@ -7,11 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cli.inputs.directories import list_input_files
 from harness.cluster import DATABASES, ClusterView, Fact
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import guarded
 from harness.procedures.membership import PlanOptions
 from harness.procedures.remedies import diagnose

@@ -10,10 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import DATABASES, ClusterView, Database, Fact, PeerConnection, health
 from harness.cluster.raft_status import parse, render
 from harness.errors import BadInput
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import documented, guarded
 from harness.procedures.steps import KeepPodForLast
 from tests.support.golden import commands

@@ -9,12 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.cluster import DATABASES, Database, PeerConnection
 from harness.cluster.database_copy import unread_files
 from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.raft_status import render
 from harness.errors import BadInput, ExitCode
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import guarded
 from harness.procedures.recover import recover
 from harness.procedures.recover_errors import format_node_script

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from harness.addons.pasted import facts, kube_objects, reader
-from harness.addons.pasted.transcript import Text
 from harness.errors import BadInput
+from harness.pasted import facts, kube_objects, reader, transcript
+from harness.pasted.transcript import Text
 from tests.support.cli import PAGE, ovnswap
 
 LIMIT = 2000
@@ -37,7 +37,7 @@ def test_limit_ignores_json_and_applies_to_each_command(content):
 
 @pytest.mark.parametrize(("other_files", "exit_code"), [((), 2), (("pods.txt", "nb.txt", "sb.txt"), 0)])
 def test_status_never_parses_oversized_yaml(monkeypatch, tmp_path, other_files, exit_code):
-    parsed, split_sections = [], facts.split_sections
+    parsed, split_sections = [], transcript.split_sections
     monkeypatch.setattr(facts, "split_sections", lambda text: parsed.append(text.name) or split_sections(text))
     (tmp_path / "large.yaml").write_text(list_pods(100))
     result = ovnswap("status", str(tmp_path / "large.yaml"), *(str(PAGE / name) for name in other_files))

@@ -11,10 +11,11 @@ from datetime import datetime
 
 import pytest
 
-from harness.addons.pasted.line_prefixes import parse_timestamp
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Database, MemberStatus, PeerConnection, ServerEntry, health
 from harness.cluster.raft_status import render
+from harness.pasted.line_prefixes import parse_timestamp
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.messages import mentions

@@ -7,9 +7,10 @@ from itertools import permutations
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import Database
 from harness.errors import BadInput
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.steps.command_lines import query_all_statuses
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SB, SIDS

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.pasted.reader import KnownCluster, Text, read_cluster
 from harness.errors import Refused
+from harness.pasted.merge import KnownCluster
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import build_plan_with_remedies, diagnose
 from harness.procedures.request import PlanRequest
 from tests.support.pasted.outputs import (

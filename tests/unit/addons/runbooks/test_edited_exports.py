@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.formats import exported_plans
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors import create
+from harness.export.markdown import render_runbook
+from harness.export.script import render_script
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report.plan_markdown import render_runbook
-from harness.report.plan_script import render_script
+from harness.runbooks.formats import exported_plans
 from tests.support.cli import ovnswap
 
 OLD, NEW = "kube-ovn-control-plane3", "kube-ovn-control-plane4"

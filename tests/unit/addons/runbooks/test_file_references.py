@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.runbooks.formats.source_file import find_called_files
-from harness.cli.inputs.changed_files import list_affected
+from harness.gate.changes.changed_files import select_procedures
+from harness.project.config import GateConfig
+from harness.runbooks.formats.source_file import find_called_files
 
 RESTART = "kubectl -n kube-system rollout restart deploy/ovn-central\n"
 
@@ -67,4 +68,4 @@ def test_library_of_library_selects_script(repository, monkeypatch, is_deleted: 
     (repository / "lib/kube.sh").write_text('. "$(dirname "${BASH_SOURCE[0]}")/log.sh"\n')
     if is_deleted:
         (repository / "lib/log.sh").unlink()
-    assert list_affected(["lib/log.sh"], repository) == ["ops/run.sh"]
+    assert select_procedures(["lib/log.sh"], repository, GateConfig(), None, print) == (["ops/run.sh"], [])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
-from harness.addons.runbooks.formats import markdown
+from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine
+from harness.runbooks.formats import markdown
 from tests.support.runbook_samples import trace_parts
 
 KICK = "kubectl ko sb kick 7c1e"

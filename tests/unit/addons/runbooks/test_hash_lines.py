@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from harness.addons.runbooks.formats.markdown import parse_runbook_parts
+from harness.runbooks.formats.markdown import parse_runbook_parts
 from tests.support.cli import ovnswap
 
 KICK = "kubectl ko nb kick 7c1e"

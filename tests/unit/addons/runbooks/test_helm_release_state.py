@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.cmdline.helm.charts import KnownHarm
-from harness.addons.cmdline.helm.errors import UnsupportedHelmInput
-from harness.addons.cmdline.helm.field_conflicts import FieldConflicts
+from harness.emulator.helm.errors import UnsupportedHelmInput
+from harness.emulator.helm.field_conflicts import FieldConflicts
+from harness.shell.errors import KnownHarm
 from tests.support import helm
 from tests.support.views import healthy
 

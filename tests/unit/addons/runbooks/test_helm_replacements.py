@@ -6,9 +6,9 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.runbooks.reader import infer_clusters
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.runbooks.reader import infer_clusters
 from tests.support.cli import TEXT, error_of, ovnswap
 
 HELM = "helm upgrade kube-ovn kubeovn/kube-ovn -n kube-system --version v1.15.24"

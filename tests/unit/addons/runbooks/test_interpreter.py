@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution import script_run
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.runbooks.execution import script_run
 from tests.support.cli import ovnswap
 
 KUBECTL = "kubectl -n kube-system"

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.lint import RULES, LintFinding, lint
-from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
 from harness.errors import BadInput
-from harness.report.plan_markdown import render_runbook
+from harness.export.markdown import render_runbook
+from harness.runbooks import reader
+from harness.runbooks.lint import RULES, LintFinding, lint
+from harness.runbooks.lint.plan_rules import PLAN_RULES
 from tests.support.cli import error_message, error_of, ovnswap
 from tests.support.documented_runbooks import PAGES, build_page
 from tests.support.lint_samples import ADD_RUNBOOK

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.lint import NOTE, lint
-from harness.addons.runbooks.reader import read_runbook
 from harness.cluster.spec import ClusterSpec
+from harness.runbooks.lint import NOTE, lint
+from harness.runbooks.reader import read_runbook
 from tests.support.cli import ovnswap
 from tests.support.released_files import RELEASED_DIR
 from tests.support.releases import RELEASES

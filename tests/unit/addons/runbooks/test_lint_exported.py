@@ -11,18 +11,18 @@ from functools import cache
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.gate.subject import plan_to_runbook
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.lint import lint
-from harness.addons.runbooks.lint.plan_rules import PLAN_RULES
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.executors import create
+from harness.export.markdown import render_runbook
+from harness.gate.subject import plan_to_runbook
 from harness.procedures import mutations
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import PauseRollout
-from harness.report.plan_markdown import render_runbook
+from harness.runbooks import reader
+from harness.runbooks.lint import lint
+from harness.runbooks.lint.plan_rules import PLAN_RULES
 
 OLD_NODE, SPARE = "kube-ovn-control-plane3", "kube-ovn-control-plane4"
 REQUESTS = {

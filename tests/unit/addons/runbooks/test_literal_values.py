@@ -9,20 +9,20 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
-from harness.addons.gate._exemptions import find_single_fault_exemption
-from harness.addons.gate.cluster_matrix import VERSION_PROFILES
-from harness.addons.gate.engine import GateSettings
-from harness.addons.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
-from harness.addons.gate.script_stages import gate_runbook
-from harness.addons.gate.stages import partition_clusters
-from harness.addons.gate.subject import subjects_from_file
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.execution.script_run import INTERPRETED
-from harness.addons.runbooks.lint import ERROR, lint
+from harness.gate._exemptions import find_single_fault_exemption
+from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
+from harness.gate.script_stages import gate_runbook
+from harness.gate.settings import GateSettings
+from harness.gate.stages import partition_clusters
+from harness.gate.subject import subjects_from_file
 from harness.invariants.base import Violation, ViolationKind
 from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict
+from harness.runbooks import reader
+from harness.runbooks.execution.script_run import INTERPRETED
+from harness.runbooks.lint import ERROR, lint
 from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.paths import RUNBOOKS_DIR
 

@@ -7,11 +7,11 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.command_table import RunbookCommand, UnrecognizedLine
-from harness.addons.runbooks.formats import markdown
-from harness.addons.runbooks.lint import lint
 from harness.procedures import steps
+from harness.runbooks import reader
+from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine
+from harness.runbooks.formats import markdown
+from harness.runbooks.lint import lint
 from tests.support.runbook_samples import trace_parts
 
 REMOVE_PLAYBOOK = """\

@@ -6,14 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
-from harness.addons.runbooks.formats.source_file import SourceCommand
-from harness.addons.runbooks.lint import lint
 from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
+from harness.export.markdown import render_runbook
 from harness.procedures import documented, steps
-from harness.report.plan_markdown import render_runbook
+from harness.runbooks import reader
+from harness.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
+from harness.runbooks.formats.source_file import SourceCommand
+from harness.runbooks.lint import lint
 from harness.util.quoting import restrict_to_node
 from tests.support.documented_runbooks import PAGES, build_page
 from tests.support.messages import mentions

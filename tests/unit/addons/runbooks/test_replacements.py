@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.infer_cluster import MentionedNodes
+from harness.runbooks import reader
+from harness.runbooks.infer_cluster import MentionedNodes
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled
 from tests.support.paths import RUNBOOKS_DIR

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.runbooks.execution.program import PreparedProgram
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kube.requests import RecordedRequest
+from harness.runbooks.execution.program import PreparedProgram
 
 
 @pytest.mark.parametrize(

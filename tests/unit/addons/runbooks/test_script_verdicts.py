@@ -13,17 +13,18 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.gate import script_campaign
-from harness.addons.lab.kube.requests import RecordedRequest
-from harness.addons.lab.practice import PracticeResult, PracticeSession, prepare
-from harness.addons.lab.sandbox import bubblewrap
-from harness.addons.lab.sandbox.clock import SandboxClock
-from harness.addons.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
 from harness.cluster.client_history import History
 from harness.cluster.recording import Recording
 from harness.cluster.runs.symptom import HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.nodes.backends import prepare
+from harness.emulator.practice import PracticeResult, PracticeSession
+from harness.emulator.sandbox import bubblewrap
+from harness.emulator.sandbox.clock import SandboxClock
+from harness.gate import script_campaign
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
 from harness.runner.end_check import EndCheckResult
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions

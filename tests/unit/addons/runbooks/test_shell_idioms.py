@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.script_run import INTERPRETED, run_script
-from harness.addons.runbooks.formats.source_file import SourceCommand
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.runbooks.formats.source_file import SourceCommand
 from tests.support.runbook_samples import trace_parts
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.addons.runbooks.execution.program import infer_program_cluster
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.runbooks.execution.program import infer_program_cluster
 from tests.support.messages import mentions
 
 DRAIN = "kubectl drain {}"

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.addons.gate.baselines.approvals import _describe_version
-from harness.addons.gate.subject import Subject
-from harness.addons.lab.stubs import Stub, use_stubs
-from harness.addons.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.stubs import Stub, use_stubs
+from harness.gate.baselines.approvals import _describe_version
+from harness.gate.subject import Subject
 from harness.rehearsal.case import PlannedFault
+from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
 from tests.support.cli import ovnswap
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")

@@ -7,9 +7,9 @@ from contextlib import closing
 import pytest
 
 from harness import executors
-from harness.addons.runbooks import reader
-from harness.addons.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE, find_named_hosts
-from harness.addons.runbooks.lint import lint
+from harness.runbooks import reader
+from harness.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE, find_named_hosts
+from harness.runbooks.lint import lint
 from tests.support.messages import mentions
 
 REMOVAL_TEMPLATE = """\

@@ -13,12 +13,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
-from harness.addons.cmdline.other_workloads import find_other_workloads
-from harness.addons.lab.workloads import targets_absent_application, watch_image_changes
-from harness.addons.runbooks.execution.script_run import run_script
-from harness.addons.runbooks.unreached import Effect, find_effects
 from harness.cluster.spec import ClusterSpec
+from harness.emulator.workloads import targets_absent_application, watch_image_changes
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.runbooks.execution.script_run import run_script
+from harness.runbooks.unreached import Effect, find_effects
+from harness.shell.cmdline.other_workloads import find_other_workloads
 from tests.support import helm
 from tests.support.cli import ovnswap
 from tests.support.views import healthy

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import ClusterView, Report
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.diagnosis.database_health import DatabaseHealth, measure_database, query_results
 from tests.support.diagnosis_cases import (
     NB,

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from harness import ClusterSpec, Fault, FaultKind, StepFailed, create_cluster, procedures, scenario
-from harness.addons.cmdline.helm.chart_keys import CHART_V1, CHART_V2
 from harness.cluster.spec import TODAY
+from harness.emulator.helm.chart_keys import CHART_V1, CHART_V2
 from harness.procedures.remedies import diagnose
 from tests.support.diagnosis_cases import POSITIVE_CASES
 from tests.support.messages import mentions

@@ -6,10 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import Database, Fact
 from harness.cluster.preflight import Advice, Check, OutputRequest
 from harness.errors import BadInput, NeedsOutput
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures import request, steps
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover

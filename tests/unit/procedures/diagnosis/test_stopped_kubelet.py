@@ -5,11 +5,12 @@ from contextlib import closing
 import pytest
 
 from harness import scenario
-from harness.addons.pasted.reader import Text, read_cluster
 from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo, Refused
+from harness.pasted.reader import read_cluster
+from harness.pasted.transcript import Text
 from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.report.status import build_status_report

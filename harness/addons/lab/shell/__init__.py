@@ -1,7 +1,0 @@
-"""A Bash interpreter for simulated containers, nodes and runbooks.
-
-It runs in this process and in simulated time, so it needs neither a server nor a sandbox. Start with
-``interpreter.py``, then read ``coreutils.py``, which lists the common Unix tools. The OVS and OVN tools are in
-:mod:`harness.addons.lab.nodes`. ``tests/integration/lab/test_shell_against_bash.py`` compares the interpreter with
-Bash.
-"""

@@ -1,0 +1,11 @@
+"""The CI verdict on a procedure, runbook or script (``ovnswap gate``).
+
+The procedure, runbook or script under test is called the subject. The gate lints it, then runs it on simulated clusters
+within a time budget. The runs are grouped into stages, such as runs without faults and runs with one fault.
+:mod:`harness.runbooks` does the reading and linting, and ``mutation`` measures whether the gate detects injected
+bugs.
+
+Start with ``subject.py``, which defines what is tested, and ``stages.py``, which defines the test cases. ``engine.py``
+runs plans through the stages. ``script_stages.py`` does the same for runbooks and scripts, in the built-in shell or in
+the lab's sandbox. The main tests are ``tests/unit/addons/gate/test_gate.py`` and ``tests/integration/gate``.
+"""

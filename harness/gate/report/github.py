@@ -1,0 +1,228 @@
+"""Format the gate's results as GitHub Actions annotations and a job summary.
+
+The escaping rules and the size limit come from GitHub's "Workflow commands for GitHub Actions". GitHub does not show a
+step summary that exceeds 1 MiB.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from html import escape
+from pathlib import Path
+
+from harness.cluster.event_tags import OUTAGE_EVENTS
+from harness.gate.report._exposure import format_exposures
+from harness.gate.report._pull_request import list_accepted_failures, list_accepted_gaps
+from harness.gate.report._summary_lead import format_lead
+from harness.gate.report._verdict import list_run_warnings
+from harness.gate.report.text import (
+    MAX_SHOWN_FAILURES,
+    describe_exempt_runs,
+    describe_problem,
+    format_accepted_failures,
+    format_approval,
+    format_exemptions,
+    format_failure_headline,
+    format_metrics_line,
+    format_not_run,
+    format_other_releases,
+    format_real_replay,
+    format_replay_command,
+    format_step_changes,
+    format_switch_metrics,
+    format_verdict,
+    list_verdict_limits,
+)
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
+from harness.report.rehearsal_text import condense_events, event_log_lines, explanation_lines, format_event
+from harness.report.switch_text import describe_skipped_handovers
+from harness.runbooks.lint import ERROR, WARNING, LintFinding
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
+
+SUMMARY_LIMIT = 1024 * 1024
+"""The maximum size of a step summary, in bytes."""
+TRUNCATION_NOTE = "\n\n(Truncated, because GitHub limits a step summary to 1 MiB. See the full report for the rest.)\n"
+ANNOTATION_EVENT_LINES = 3
+"""The number of event log lines in the annotation of a failure that has no explanation."""
+MAX_MESSAGE_LENGTH = 4000
+"""The number of characters that GitHub shows in an annotation. The job summary has the full text."""
+
+
+def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
+    """Yield the GitHub workflow commands that annotate the results.
+
+    GitHub shows only ten annotations of a step, so the worst failure of each procedure comes first. The lint
+    findings follow.
+    """
+    for result in results:
+        for failure in result.failures[:1]:
+            events = list(condense_events(failure.shortest_run.story))
+            first = next((index for index, event in enumerate(events) if event.kind in OUTAGE_EVENTS), len(events) - 1)
+            more = len(result.failures) - 1
+            shown = events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]
+            excerpt = [format_event(event).strip() for event in shown]
+            lines = [format_failure_headline(failure), *(explanation_lines(failure.shortest_run) or excerpt)]
+            lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
+            lines += [
+                f"replay: {format_replay_command(result, failure.shortest_run.case)}",
+                *filter(None, [failure.lab_nodes]),
+            ]
+            message = "\n".join(lines)[:MAX_MESSAGE_LENGTH]
+            yield _annotation(
+                "error", result, failure.line or result.subject.line, failure.verdict.value, message, failure.file
+            )
+        if result.regressions and not result.failures:
+            title = f"worse than {result.baseline_name}"
+            yield _annotation("error", result, result.subject.line, title, "\n".join(result.regressions))
+        for label, (worst, *_) in list_accepted_failures(result):
+            message = (
+                f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
+            )
+            yield _annotation(
+                "warning", result, worst.line, f"{label} failure", message[:MAX_MESSAGE_LENGTH], worst.file
+            )
+        for heading, gaps in list_accepted_gaps(result):
+            message = "\n".join(clean(gap.description) for gap in gaps)[:MAX_MESSAGE_LENGTH]
+            yield _annotation("warning", result, gaps[0].line, heading, message, gaps[0].file)
+        if result.waived_steps:
+            level = "error" if result.has_unaccepted_waiver else "warning"
+            yield _annotation(level, result, result.subject.line, "waiver", result.waiver_description)
+        if warning := describe_skipped_handovers(result.metrics.skipped_handovers):
+            yield _annotation("warning", result, result.subject.line, "flow handover", warning)
+        for remark in list_run_warnings(result):
+            yield _annotation("warning", result, result.subject.line, "warning", remark.text)
+        if result.approval:
+            yield _annotation("notice", result, result.subject.line, "approved", clean(result.approval))
+        elif result.approval_digest and not result.baseline_name:
+            yield _annotation("notice", result, result.subject.line, "approval", "\n".join(format_approval(result)))
+        if result.step_changes or (result.approval_digest and result.baseline_name):
+            message = "\n".join(format_step_changes(result))[:MAX_MESSAGE_LENGTH]
+            yield _annotation("notice", result, result.subject.line, "changed steps", message)
+        if result.not_run_reason:
+            yield _annotation("notice", result, result.subject.line, "only analyzed, not run", format_not_run(result))
+    for result in results:
+        yield from (_finding_annotation(result, finding) for finding in result.findings)
+
+
+def _finding_annotation(result: GateResult, finding: LintFinding) -> str:
+    level = "error" if finding in result.errors else "warning" if finding.level in (ERROR, WARNING) else "notice"
+    message = f"{finding.seen} ({finding.why}) -> {finding.fix} (see {finding.fact})"
+    return _annotation(level, result, finding.line, finding.rule, message, finding.file if result.subject.file else "")
+
+
+def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) -> str:
+    """Return the annotation for a program that the gate ran or tried to run."""
+    where = f"file={_format_path(name)},line=1,title={_escape_property('ovnswap gate: program run')}"
+    return f"::{'error' if failed else 'notice'} {where}::{_escape_message(chr(10).join(lines)[:MAX_MESSAGE_LENGTH])}"
+
+
+def _annotation(level: str, result: GateResult, line: int, title: str, message: str, file: str = "") -> str:
+    file = file or result.subject.file
+    where = [f"file={_format_path(file)}", f"line={max(line, 1)}"] if file else []
+    properties = ",".join([*where, f"title={_escape_property(f'ovnswap gate: {title}')}"])
+    return f"::{level} {properties}::{_escape_message(message)}"
+
+
+def _format_path(file: str) -> str:
+    """Format a file's path for an annotation. GitHub resolves it from the checkout, not from the current directory."""
+    workspace = os.environ.get("GITHUB_WORKSPACE")
+    if workspace and Path(file).resolve().is_relative_to(Path(workspace).resolve()):
+        file = os.path.relpath(file, Path(workspace).resolve())
+    return _escape_property(file)
+
+
+def _escape_message(text: str) -> str:
+    return text.replace("%", "%25").replace("\r", "%0D").replace("\n", "%0A")
+
+
+def _escape_property(text: str) -> str:
+    return _escape_message(text).replace(":", "%3A").replace(",", "%2C")
+
+
+def format_job_summary(
+    results: Sequence[GateResult], max_size: int = SUMMARY_LIMIT, programs: Sequence[str] = ()
+) -> str:
+    """Return the job summary as Markdown of at most ``max_size`` bytes. ``programs`` holds report lines to append."""
+    lines = [] if results else ["## ovnswap gate"]
+    for result in sorted(results, key=lambda result: (FAILED, INCONCLUSIVE, PASSED).index(result.verdict)):
+        lines += [*format_lead(result), "", *_format_details(result), ""]
+    text = "\n".join([*lines, *(_code_block(programs) if programs else ())]) + "\n"
+    data = text.encode()
+    if len(data) <= max_size:
+        return text
+    kept = data[: max(max_size - len(TRUNCATION_NOTE.encode()), 0)].decode(errors="ignore")
+    kept = kept.rpartition("\n")[0]
+    if kept.count("```") % 2:
+        fence = "\n```"
+        kept = kept[: -len(fence)].rpartition("\n")[0] + fence
+    return (kept + TRUNCATION_NOTE) if len((kept + TRUNCATION_NOTE).encode()) <= max_size else ""
+
+
+def _format_details(result: GateResult) -> Iterator[str]:
+    """Yield the collapsed sections: one for the metrics and findings, and one for each failure."""
+    yield from ("<details><summary>Metrics, limits and lint findings</summary>", "")
+    other_reasons = result.reasons[len(result.failures) :]
+    yield from (f"- {_escape_cell(clean(reason))}" for reason in (*other_reasons, *list_verdict_limits(result)))
+    if result.runs:
+        yield f"- metrics: {format_metrics_line(result.metrics)}"
+    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_exposures(result.exposures))
+    yield from (f"- {label}: {_escape_cell(text)}" for label, text in format_switch_metrics(result))
+    yield from (f"- {_escape_cell(line.strip())}" for line in format_other_releases(result))
+    if result.baseline_metrics is not None:
+        cases = count_noun(result.compared_runs, "fault-free case" if result.pull_request else "case")
+        metrics = format_metrics_line(result.baseline_metrics)
+        yield f"- baseline ({_escape_cell(result.baseline_name)}), in {cases}: {metrics}"
+    if result.incomplete_reason:
+        yield f"- stopped early: {_escape_cell(result.incomplete_reason)}"
+    if result.exempt_runs:
+        yield f"- {describe_exempt_runs(result)}"
+        yield from (f"  - {_escape_cell(line)}" for line in format_exemptions(result))
+    if result.baseline_name:
+        yield from _code_block(format_step_changes(result))
+    if accepted := list(format_accepted_failures(result)):
+        yield from _code_block(accepted)
+    if result.findings:
+        yield from ("", "| line | rule | level | problem | fix |", "|---|---|---|---|---|")
+        for finding in result.findings:
+            yield (
+                f"| {_locate_in_table(result, finding)} | `{finding.rule}` | {finding.level} | "
+                f"{_escape_cell(finding.seen)} | {_escape_cell(finding.fix)} |"
+            )
+    yield from ("", "</details>")
+    for failure in result.failures[:MAX_SHOWN_FAILURES]:
+        yield from (
+            "",
+            f"<details><summary>{escape(format_failure_headline(failure), quote=False)}</summary>",
+            "",
+            f"On {failure.variant.description}:",
+        )
+        yield from (
+            *_code_block(
+                [
+                    *explanation_lines(failure.shortest_run),
+                    *event_log_lines(failure.shortest_run),
+                    *format_real_replay(failure),
+                    f"replay: {format_replay_command(result, failure.shortest_run.case)}",
+                ]
+            ),
+            "",
+            "</details>",
+        )
+    if hidden := result.failures[MAX_SHOWN_FAILURES:]:
+        yield from ("", f"See gate.json for {count_noun(len(hidden), 'more failure mode')}.")
+    yield from ("", f"verdict: {format_verdict(result.verdict)}")
+
+
+def _locate_in_table(result: GateResult, finding: LintFinding) -> str:
+    is_in_library = bool(result.subject.file) and finding.file != result.subject.file
+    return _escape_cell(f"{finding.file}:{finding.line}") if is_in_library else str(finding.line)
+
+
+def _code_block(lines: Sequence[str]) -> list[str]:
+    return ["", "```text", *(line.replace("```", "'''") for line in lines), "```"]
+
+
+def _escape_cell(text: str) -> str:
+    return escape(clean(text), quote=False).replace("|", "\\|").replace("\n", " ")

@@ -1,0 +1,45 @@
+"""Give the labs of the Python API the cluster that the project's ovnswap.toml states."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import wraps
+from pathlib import Path
+from typing import Any
+
+from harness import executors
+from harness.cluster.spec import ClusterSpec
+from harness.executor import LabExecutor
+from harness.procedures.plan import Plan
+from harness.project.find import find_config
+from harness.rehearsal import campaign
+from harness.tape import Tape
+
+
+def read_default_cluster() -> ClusterSpec:
+    """Return the stated cluster, or else one with the newest examined releases. Raise BadInput for an invalid file."""
+    if (path := find_config(Path.cwd())) is None:
+        return ClusterSpec()
+    from harness.project.stated_cluster import load_stated_cluster
+
+    return load_stated_cluster(path).read_spec()
+
+
+def with_stated_releases(spec: ClusterSpec) -> ClusterSpec:
+    """Return ``spec`` with the stated releases, unless it was created with versions of its own."""
+    return spec.with_default_versions(read_default_cluster().versions)
+
+
+def create_cluster(backend: str, spec: ClusterSpec, tape: Tape | None = None, *, keep: bool = False) -> LabExecutor:
+    """Create a lab as :func:`harness.executors.create` does. If ``spec`` sets no versions, it gets the stated ones."""
+    return executors.create(backend, with_stated_releases(spec), tape, keep=keep)
+
+
+@wraps(campaign.rehearse)
+def rehearse(plan: Plan, *, cluster: ClusterSpec | None = None, **options: Any) -> campaign.Rehearsal:
+    # As on the command line, the releases of a saved plan take precedence over the stated ones.
+    default = read_default_cluster()
+    if plan.lab is not None:
+        default = replace(default, versions=plan.lab)
+    lab = default if cluster is None else cluster.with_default_versions(default.versions)
+    return campaign.rehearse(plan, cluster=lab, **options)

@@ -1,0 +1,225 @@
+"""Decode runbook files, and define their parts: headings, and commands with the output shown below them."""
+
+from __future__ import annotations
+
+import re
+from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from harness.emulator.helm.chart_source import CHART_FILES
+from harness.emulator.script_paths import choose_script_directory
+from harness.errors import BadInput
+from harness.export.cluster_identity import remove_cluster_check
+from harness.runbooks.formats._file_references import FileReferences
+from harness.runbooks.formats.embedded_scripts import extract_embedded_script
+from harness.shell.cmdline import bash_grammar
+from harness.util.bounded_read import MIB, read_bounded
+from harness.util.phrases import count_noun
+from harness.util.terminal_text import decode_text
+
+MAX_RUNBOOK_BYTES = 1024 * 1024
+"""The maximum runbook size in bytes. The Kube-OVN runbook has about 10,000, so a larger file is the wrong file."""
+MAX_PROGRAM_BYTES = 256 * MIB
+"""The size limit for a file that is run, which can be a compiled program."""
+MAX_LINE_BYTES = 8192
+"""The maximum line length in bytes. An exported step has a few hundred."""
+MAX_CALLED_FILE_BYTES, MAX_CALLED_FILES = 200_000, 200
+"""Limits on the files that a script refers to: the size of each in bytes, and the number of files that are read."""
+INVENTORY_FILE_PATTERN = re.compile(r"(?:inventory|hosts)(?:\.\w+)?")
+PLACEHOLDER_OPEN, PLACEHOLDER_CLOSE, _BLANK = "\ue000", "\ue001", "\ue002"
+"""Unicode private-use characters that stand for the brackets and spaces of a ``<placeholder>`` in shell code."""
+_PLACEHOLDER_PATTERN = re.compile(r"(?<!<)<([^\s<>()&|;$`'\"=][^<>()&|;\n]*)(?<!\s)>")
+_TEMPLATE_VARIABLE_PATTERN = re.compile(r"\{\{-? *[.(\[]*([\w.]+)(?:[ |\[][^{}\n]*)?\}\}")
+
+
+class NotARunbook(BadInput):
+    """The file was read completely and has no commands that change a cluster."""
+
+
+@dataclass(slots=True)
+class SourceCommand:
+    """A command that starts at ``line``, with the ``prose`` above it and the ``output`` below it.
+
+    Attributes:
+        host: The host named in the prompt.
+        aside: "" for a command that is meant to be run. If the text may only mention the command, this is advice on how
+            the author can make clear that it should be run.
+        runs_in_own_shell: Whether a tool such as Ansible runs the command in a separate shell. No operator reads the
+            output of such a command.
+        mentioned_hosts: The machines named in the preceding text (see :mod:`.host_hints`).
+        is_output_checked: Whether a tool repeats the command until its output meets a condition outside ``text``.
+    """
+
+    line: int
+    text: str
+    prose: str = ""
+    host: str = ""
+    aside: str = ""
+    runs_in_own_shell: bool = False
+    mentioned_hosts: str = ""
+    output: list[tuple[int, str]] = field(default_factory=list)
+    is_output_checked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Heading:
+    line: int
+    text: str
+
+
+def encode_placeholders(text: str) -> str:
+    """Encode each ``<placeholder>`` and ``{{ name }}`` as one shell word, so that < and > are not redirections."""
+    text = _TEMPLATE_VARIABLE_PATTERN.sub(lambda match: f"<{match[1]}>", text)
+    return _PLACEHOLDER_PATTERN.sub(
+        lambda match: PLACEHOLDER_OPEN + match[1].replace(" ", _BLANK) + PLACEHOLDER_CLOSE, text
+    )
+
+
+def decode_placeholders(text: str) -> str:
+    """Restore the ``<placeholder>`` syntax that :func:`encode_placeholders` encoded."""
+    return text.replace(PLACEHOLDER_OPEN, "<").replace(PLACEHOLDER_CLOSE, ">").replace(_BLANK, " ")
+
+
+def is_complete_command(text: str) -> bool:
+    """Return whether ``text`` is a syntactically complete shell command."""
+    return not text.endswith("\\") and not bash_grammar.parse(encode_placeholders(text)).root_node.has_error
+
+
+def decode(data: bytes, name: str) -> str:
+    """Decode a runbook. Raise :class:`BadInput` if it is empty, too large or not text, or has an overlong line.
+
+    The cluster check of ``ovnswap plan`` is removed from a document, because it would reject every lab.
+    """
+    if len(data) > MAX_RUNBOOK_BYTES:
+        raise BadInput(
+            f"{name} is larger than {MAX_RUNBOOK_BYTES >> 20} MiB", todo="pass a runbook document or a script"
+        )
+    if not data.strip():
+        raise NotARunbook(
+            f"{name} is not a runbook: it is empty", todo="pass a document or script that contains commands"
+        )
+    if data.lstrip()[:9].lower().startswith((b"<!doctype", b"<html")):
+        # Drop these HTML elements, because they hold no runbook text and often exceed the line length limit.
+        for element in (b"head", b"script", b"style", b"svg", b"nav", b"footer"):
+            kept, at, closing = [], 0, b"</" + element + b">"
+            while (start := data.find(b"<" + element, at)) >= 0 and (end := data.find(closing, start)) >= 0:
+                kept += [data[at:start], b"\n" * data.count(b"\n", start, end)]
+                at = end + len(closing)
+            data = b"".join([*kept, data[at:]])
+    for number, part in enumerate(data.split(b"\n"), 1):
+        if len(part) > MAX_LINE_BYTES:
+            raise BadInput(f"{name}:{number}: the line is longer than {MAX_LINE_BYTES} bytes", todo="split the line")
+    try:
+        text = decode_text(data).replace("\r\n", "\n").replace("\0", "")
+    except UnicodeDecodeError as error:
+        if b"\0" in data:
+            raise NotARunbook(
+                f"{name} is not a runbook: it is a binary file", todo="pass a document or a script"
+            ) from None
+        line = data[: error.start].count(b"\n") + 1
+        raise BadInput(f"{name}:{line}: invalid UTF-8 at byte {error.start}", todo="save the file as UTF-8") from None
+    return text if is_shell(text, name) else remove_cluster_check(text)
+
+
+def find_encoding_problem(data: bytes, text: str, name: str) -> tuple[int, str] | None:
+    """Return (line, description) if a script's encoding or line endings would break bash. Editors hide these.
+
+    Return None if there is no such problem or the file is not a script.
+    """
+    if not is_shell(text, name):
+        return None
+    if data.startswith((BOM_UTF16_LE, BOM_UTF16_BE)):
+        return 1, "the script is encoded as UTF-16"
+    ends = [number for number, line in enumerate(data.split(b"\n"), 1) if line.endswith(b"\r")]
+    if ends:
+        return ends[0], f"the script has {count_noun(len(ends), 'line')} ending with a carriage return"
+    return (1, "the script starts with a byte order mark") if data.startswith(BOM_UTF8) else None
+
+
+def is_shell(text: str, name: str) -> bool:
+    has_shebang = text.startswith("#!") and "ansible-playbook" not in text.partition("\n")[0]
+    return name.endswith((".sh", ".bash")) or has_shebang
+
+
+def interpreter_command(path: Path, content: str) -> list[str]:
+    """Return the command line that runs a script in the sandbox, or [] for a runbook."""
+    if extract_embedded_script(content, path.name):
+        return ["bash", f"/script/{path.name}"]
+    if content.startswith("#!"):
+        words = content.splitlines()[0][2:].split()
+        name = words[1] if words and words[0].endswith("/env") and len(words) > 1 else words[0] if words else ""
+        program = {"python": "python3", "sh": "sh", "dash": "sh"}.get(Path(name).name, Path(name).name)
+        return [program, f"/script/{path.name}"]
+    if path.suffix == ".mk" or path.name.lower() in ("makefile", "gnumakefile"):
+        return ["make", f"--file=/script/{path.name}"]  # Runs the first target.
+    interpreters = {
+        ".sh": "bash",
+        ".bash": "bash",
+        ".py": "python3",
+        ".yml": "ansible-playbook",
+        ".yaml": "ansible-playbook",
+    }
+    return [interpreters[path.suffix], f"/script/{path.name}"] if path.suffix in interpreters else []
+
+
+def find_called_files(path: Path, content: str) -> tuple[dict[str, Path], dict[str, str]]:
+    """Find the files in the repository of ``path`` that the script ``content`` refers to.
+
+    Return two mappings by name: the real path of each file or directory, and the text of each file that was read. Names
+    are relative to the script's directory, and can start with ``../``. References are followed transitively, for
+    example to libraries, manifests and roles. For a playbook, its variable files and inventory are included. Hidden
+    files are skipped. Outside a Git repository, only the files below the script's directory are found.
+    """
+    references = FileReferences(path)
+    if interpreter_command(path, read_script(path) if path.exists() else content)[:1] == ["ansible-playbook"]:
+        inventories = filter(INVENTORY_FILE_PATTERN.fullmatch, sorted(references.siblings))
+        content += " ".join([" group_vars host_vars", *inventories])
+    paths, texts, unread = dict[str, Path](), dict[str, str](), [("", content)]
+    while unread:
+        source, text = unread.pop()
+        if references.add_parent_directories(source, text):
+            # A library can define the directory that an earlier file uses.
+            unread = [("", content), *texts.items()]
+        for name in references.find(source, text):
+            if name in paths:
+                continue
+            paths[name] = (references.directory / name).resolve()
+            for file_name, file in _list_source_files(name, paths[name]):
+                is_readable = references.can_read(file_name) and file.is_file()
+                if is_readable and file.stat().st_size < MAX_CALLED_FILE_BYTES and len(texts) < MAX_CALLED_FILES:
+                    unread.append((file_name, texts.setdefault(file_name, read_script(file))))
+    return paths, texts
+
+
+def _list_source_files(name: str, path: Path) -> list[tuple[str, Path]]:
+    """Return the name and path of the file ``path``, or of each relevant file if it is a directory.
+
+    These are Ansible's YAML files or else the shell scripts, and a Helm chart's Chart.yaml and values.yaml.
+    """
+    if not path.is_dir():
+        return [(name, path)]
+    is_ansible = name.lstrip("./").startswith(("roles/", "group_vars", "host_vars", "inventory"))
+    files = sorted(path.rglob("*.y*ml" if is_ansible else "[!.]*.sh"))
+    if (path / "Chart.yaml").is_file():
+        files += [path / file for file in CHART_FILES]
+    return [(str(name / file.relative_to(path)), file) for file in files]
+
+
+def rewrite_script_paths(text: str, names: Iterable[str]) -> str:
+    """Rewrite absolute paths of the files ``names``, such as /opt/ovn/restart.sh, to their location in /script."""
+    names = list(names)
+    alternatives = "|".join(map(re.escape, names)) or r"\0"
+    directories = r"(?<![\w./})\"-])/(?:opt|srv|root|home|usr/local|etc)(?:/[\w.-]+)*?"
+    return re.sub(rf"{directories}/({alternatives})(?![\w.-])", rf"{choose_script_directory(names)}/\1", text)
+
+
+def read_script(path: Path) -> str:
+    """Return the text of a script. Carriage returns are kept, because bash treats them as part of a word."""
+    return read_bytes(path).decode(errors="replace")
+
+
+def read_bytes(path: Path) -> bytes:
+    """Return the content of a script or program. Raises :class:`BadInput` if it is too large."""
+    return read_bounded(path, MAX_PROGRAM_BYTES, "a program")
