@@ -26,8 +26,7 @@ from _ovnswap_pytest import kind_options, project, step_times
 if TYPE_CHECKING:
     from harness.cluster.client_history import History
     from harness.lab import Lab
-    from harness.report.pytest_summary import BackendCount
-    from harness.report.scenario_runs import RunLog
+    from harness.report.pytest_summary import BackendCount, RunLog
 
 BACKENDS = ("sim", "ovsdb", "kind", "kube")
 ALL_SELECTED_BACKENDS = "*"
@@ -288,12 +287,12 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
     if not (backend_of(item) or uses_seed(item)):
         return (yield)
-    from harness.report import scenario_runs
+    from harness.report import pytest_summary
 
     has_report = item.config.stash[OPTIONS_KEY].report is not None
     _, max_stall = project.read_statement(item.config)
-    item.stash[RUN_LOG] = scenario_runs.RunLog(records_timelines=has_report, max_stall=max_stall)
-    with scenario_runs.collect(item.stash[RUN_LOG]), _time_steps(item):
+    item.stash[RUN_LOG] = pytest_summary.RunLog(records_timelines=has_report, max_stall=max_stall)
+    with pytest_summary.collect(item.stash[RUN_LOG]), _time_steps(item):
         return (yield)
 
 
@@ -494,7 +493,7 @@ class BackendTally:
 
     @cached_property
     def _run_log(self) -> RunLog:
-        from harness.report.scenario_runs import RunLog
+        from harness.report.pytest_summary import RunLog
 
         return RunLog()
 
@@ -537,9 +536,8 @@ class BackendTally:
         deselected = terminalreporter.config.stash.get(DESELECTED_SUMMARY, "")
         if not (self._shows_summary or deselected):
             return
-        from harness.report.pytest_summary import summary_line
-        from harness.report.scenario_summary import format_summary
-        from harness.report.tested_releases import format_releases
+        from harness.report.pytest_summary import format_summary, summary_line
+        from harness.report.rehearsal.lab import format_releases
         from harness.scenario import kind_session
 
         for title, lines in format_summary(self._run_log).items():

@@ -17,8 +17,8 @@ import tempfile
 import uuid
 from pathlib import Path
 
-from harness.cluster.backup_file import as_standalone
-from harness.cluster.backups.copy_scripts import CONVERT, LOAD
+from harness.cluster.backups.backup_file import as_standalone
+from harness.cluster.backups.scripts import CONVERT, LOAD
 
 SCHEMA = Path("/usr/share/ovn/ovn-sb.ovsschema")
 

@@ -42,7 +42,7 @@ HOT_MODULES = {
     "harness/executors": "backend base base_runtime fake_kubernetes",
     "harness/executors/ovsdb": "container_runtime executor machine ovn_central",
     "harness/executors/sim": "*",
-    "harness/invariants": "* _procedure/*",
+    "harness/invariants": "* procedure/*",
     "harness/rehearsal": "faults/partial_heal single_run step_contracts timeline verdict",
     "harness/runner": "runner",
 }

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from bench.large_database import databases
 from harness.cluster import DATABASES
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
 
 CACHE = Path(__file__).resolve().parents[1] / ".make" / "large-databases"
 

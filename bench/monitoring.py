@@ -16,7 +16,7 @@ from unittest.mock import patch
 from harness.cluster import ClusterView
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import CATALOGUE
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run, verdict
 from harness.rehearsal.case import Case

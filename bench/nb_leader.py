@@ -20,8 +20,7 @@ from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, TODAY, ClusterS
 from harness.errors import OvnswapError
 from harness.lab import Lab
 from harness.procedures import guarded
-from harness.procedures.planning import order_search, order_steps
-from harness.procedures.planning._order import model
+from harness.procedures.planning.order import model, search, to_steps
 from harness.runner import Runner
 from harness.runner.executor_wrapper import ExecutorWrapper
 from harness.scenario import target
@@ -30,7 +29,7 @@ from harness.tape import Tape
 CHANGES = (("replace", 3), ("remove", 3), ("remove", 4), ("replace", 5), ("remove", 5))
 
 
-class AlwaysListed(order_search.OrderSearch):
+class AlwaysListed(search.OrderSearch):
     """A search that only starts pods whose NODE_IPS contains every live member of nb."""
 
     def list_moves(self, state: model.ModelState) -> list[model.ModelStep]:
@@ -88,7 +87,7 @@ def run(design: str, verb: str, members: int, seed: int) -> Result:
     result, options = Result(), guarded.PlanOptions(accept_stall=True)
     with Lab("sim").closing(spec, Tape(seed=seed)) as lab, ExitStack() as patches:
         if design == "order":
-            patches.enter_context(mock.patch.object(order_steps, "OrderSearch", AlwaysListed))
+            patches.enter_context(mock.patch.object(to_steps, "OrderSearch", AlwaysListed))
             patches.enter_context(mock.patch.object(nb_leader, "is_required_at_start", return_value=False))
         old, view = target(lab, "leads-both"), lab.view()
         new = spec.node_names()[-1]

@@ -14,8 +14,7 @@ from unittest.mock import patch
 from harness import ClusterSpec, create_cluster, rehearse
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.rehearsal.statistics import RehearsalTally
-from harness.rehearsal.worst_stalls import Stall
+from harness.rehearsal.statistics import RehearsalTally, Stall
 
 
 def collect_runs(request: PlanRequest, spec: ClusterSpec, runs: int | None, jobs: int | None) -> list[RunSummary]:

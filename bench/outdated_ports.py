@@ -29,8 +29,8 @@ from harness.emulator.kube.requests import RequestHandlers
 from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.executors.kube import discovery, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations.backups.port_checks import preview_ports, verify_ports
 from harness.operations.node_stop import StopRequest, check_cluster_stop
+from harness.operations.verify.ports import preview_ports, verify_ports
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RemoveOutdatedPorts, RestoreBackup
 from tests.support.operations.pod_ports import NB, PORTS, SWITCH, RealPodPorts, build_pod, build_port, derive_mac

@@ -28,8 +28,8 @@ import psutil
 from bench.large_database import databases
 from bench.large_database.cluster import TIMEOUT, LargeCluster, start_cluster
 from harness.cluster import Database, health
-from harness.cluster.backup_file import as_standalone
-from harness.cluster.backups.restore_scripts import STAGE, TRANSACT
+from harness.cluster.backups.backup_file import as_standalone
+from harness.cluster.backups.scripts import STAGE, TRANSACT
 from harness.emulator.nodes.containers import Containers
 from harness.executors.ovsdb.jsonrpc import Refused, connect_unix
 

@@ -34,7 +34,7 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.search.single_faults import find_injection_points, pseudorandom_order, single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
-from harness.report.rehearsal_text import replay_command, subject
+from harness.report.rehearsal.text import replay_command, subject
 from harness.util.quoting import clean
 
 ROOT = Path(__file__).parents[1]

@@ -31,7 +31,7 @@ from typing import Any
 from ci.pinned import FAULTS_OF_0_6, V1_16_2, parse_versions
 from harness.cluster import Versions
 from harness.errors import BadInput
-from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation.mutants import MutantCluster
 from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED
 from harness.gate.mutation.scoring import MutationScore
 from harness.rehearsal.case import Case, PlannedFault

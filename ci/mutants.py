@@ -18,8 +18,7 @@ from ci.mutant_records import ALONE, STEP_CODE, WITH_BASELINE, format_score_row,
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.corpus_stage import load_corpus
 from harness.gate.mutation import scoring
-from harness.gate.mutation.clusters import mutant_clusters
-from harness.gate.mutation.subjects import is_step_code_mutation
+from harness.gate.mutation.mutants import is_step_code_mutation, mutant_clusters
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject, built_in_subjects
 from harness.rehearsal.faults.catalogue import FAULTS

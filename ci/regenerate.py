@@ -17,7 +17,7 @@ from ci.pinned import FAULTS_OF_0_6, parse_versions
 from ci.release_statements import STATEMENTS, update_statement
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY
-from harness.gate.mutation.clusters import mutant_clusters
+from harness.gate.mutation.mutants import mutant_clusters
 from harness.gate.subject import built_in_subjects
 from harness.rehearsal.faults.catalogue import FAULTS
 

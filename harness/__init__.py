@@ -30,19 +30,17 @@ if TYPE_CHECKING:
     from harness.executor import Executor
     from harness.executors.kube import connect as connect_cluster
     from harness.invariants import Monitor
-    from harness.operations.backup import BackupResult, back_up_cluster
+    from harness.operations.backups.create import BackupResult, back_up_cluster
     from harness.operations.callbacks import Callbacks
-    from harness.operations.changes import abort_change, apply_change, resume_change
+    from harness.operations.changes import ChangeResult, ResultKind, abort_change, apply_change, resume_change
     from harness.operations.connection import ClusterRef
-    from harness.operations.result import ChangeResult, ResultKind
     from harness.operations.settings import RunSettings
     from harness.operations.stop_control import StopConditions
     from harness.pasted.reader import read_cluster
     from harness.pasted.transcript import Text
+    from harness.procedures.advice.search import diagnose
     from harness.procedures.custom.resumable import resumable
-    from harness.procedures.plan import Plan
-    from harness.procedures.plan_file import plan_from_text
-    from harness.procedures.remedies import diagnose
+    from harness.procedures.plan import Plan, plan_from_text
     from harness.procedures.request import PlanRequest
     from harness.project.labs import create_cluster, rehearse
     from harness.rehearsal.campaign import Rehearsal
@@ -96,10 +94,10 @@ __all__ = [
 ]
 
 _DEFINING_MODULES = {
-    "BackupResult": "harness.operations.backup",
+    "BackupResult": "harness.operations.backups.create",
     "BadInput": "harness.errors",
     "Callbacks": "harness.operations.callbacks",
-    "ChangeResult": "harness.operations.result",
+    "ChangeResult": "harness.operations.changes",
     "ClusterRef": "harness.operations.connection",
     "ClusterSpec": "harness.cluster.spec",
     "ClusterView": "harness.cluster",
@@ -118,7 +116,7 @@ _DEFINING_MODULES = {
     "PlanStale": "harness.errors",
     "Refused": "harness.errors",
     "Rehearsal": "harness.rehearsal.campaign",
-    "ResultKind": "harness.operations.result",
+    "ResultKind": "harness.operations.changes",
     "RunSettings": "harness.operations.settings",
     "StepFailed": "harness.errors",
     "StopConditions": "harness.operations.stop_control",
@@ -126,11 +124,11 @@ _DEFINING_MODULES = {
     "Text": "harness.pasted.reader",
     "abort_change": "harness.operations.changes",
     "apply_change": "harness.operations.changes",
-    "back_up_cluster": "harness.operations.backup",
+    "back_up_cluster": "harness.operations.backups.create",
     "connect_cluster": "harness.executors.kube:connect",
     "create_cluster": "harness.project.labs",
-    "diagnose": "harness.procedures.remedies",
-    "plan_from_text": "harness.procedures.plan_file",
+    "diagnose": "harness.procedures.advice.search",
+    "plan_from_text": "harness.procedures.plan",
     "read_cluster": "harness.pasted.reader",
     "rehearse": "harness.project.labs",
     "resumable": "harness.procedures.custom.resumable",

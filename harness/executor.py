@@ -18,23 +18,23 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from harness.cluster import DATABASES
-from harness.cluster.backups.installed_cluster import InstalledCluster
-from harness.cluster.runs.pod_stops import CheckerAction
+from harness.cluster.backups.restore_records import InstalledCluster
+from harness.cluster.runs.lab_state import CheckerAction
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from harness.cluster import ClusterView, Database, Node, NodeFiles, Report, RolloutStatus
     from harness.cluster.client_history import Client
-    from harness.cluster.client_ports.probes import PortProbe
+    from harness.cluster.client_port_probes import PortProbe
     from harness.cluster.faults import Fault, FaultKind, FaultPlan
-    from harness.cluster.ovs_restart.counting import SwitchReader
-    from harness.cluster.ports.owners import OwnerResource
+    from harness.cluster.nb_ports import OwnerResource
     from harness.cluster.raft_events import RaftEvent
-    from harness.cluster.recording import RecordedMessage
     from harness.cluster.runs.commands import CommandRunner
-    from harness.cluster.runs.pod_stops import PodStop
+    from harness.cluster.runs.lab_state import PodStop
     from harness.cluster.runs.quorum import QuorumReader
+    from harness.cluster.runs.recording import RecordedMessage
+    from harness.cluster.switches import SwitchReader
 
 T = TypeVar("T")
 

@@ -17,7 +17,7 @@ from harness.errors import BadInput
 from harness.executor import LabExecutor
 from harness.executors.spec_support import check_references, drop_unsupported, explain_unsupported
 from harness.rehearsal.lab_setup import in_initial_state
-from harness.report.scenario_runs import current_log
+from harness.report.pytest_summary import current_log
 from harness.tape import Tape
 
 

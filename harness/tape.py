@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
 from harness.errors import BadInput
-from harness.migrations.schedules import FIXED_TIES, upgrade_schedule
+from harness.migrations import FIXED_TIES, upgrade_schedule
 
 VERSION = 2
 """The version of the schedule format.

@@ -29,8 +29,7 @@ from harness.scenario import (
     target,
 )
 from harness.scenario.outcome import Outcome, expected_addresses, read_end_state
-from harness.scenario.session import ScenarioExecutor
-from harness.scenario.waits import HEALTHY_TIMEOUT, NORTHD_TIMEOUT, wait_until_healthy
+from harness.scenario.session import HEALTHY_TIMEOUT, NORTHD_TIMEOUT, ScenarioExecutor, wait_until_healthy
 
 __all__ = [
     "CAREFUL_PACE",

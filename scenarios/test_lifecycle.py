@@ -11,8 +11,7 @@ from harness.cluster import Database
 from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
-from harness.scenario import outcome as scenario_outcome
-from harness.scenario.pod_network import assert_pod_network_works
+from harness.scenario import Outcome, assert_pod_network_works
 from scenarios import support
 
 pytestmark = pytest.mark.ovn(backends=["sim", "kind"])
@@ -55,7 +54,7 @@ def test_guarded_remove_of_leader_keeps_quorum_and_every_write(ovn: support.Clus
     ovn_record(stall=removal.stall(), worst_margin=removal.worst_margin)
 
 
-def change_members(executor: LabExecutor, plan: Plan, members: set[str], *, kicks: int) -> scenario_outcome.Outcome:
+def change_members(executor: LabExecutor, plan: Plan, members: set[str], *, kicks: int) -> Outcome:
     """Run ``plan``, and assert that it safely leads to a cluster of exactly these ``members``."""
     outcome = support.swap(executor, plan)
     support.assert_end(outcome)

@@ -18,7 +18,7 @@ from harness.cluster.faults import FaultPlan, TimedFault
 from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.procedures import guarded
-from harness.scenario import waits
+from harness.scenario import session
 
 pytestmark = pytest.mark.ovn(backends=["sim"])
 
@@ -62,7 +62,7 @@ def reboot_all(cluster: LabExecutor, conditions: Reboots, *, uses_check: bool) -
             cluster.arm(FaultPlan((TimedFault(120, Fault(FaultKind.HEAL)),)))
         assert cluster.inject(Fault(FaultKind.NODE_UP, (name,)))
         cluster.wait(lambda name=name: cluster.view().node(name).ready, TIMEOUT, f"{name} to be Ready")
-    waits.wait_until_healthy(cluster)
+    session.wait_until_healthy(cluster)
     history = client.stop()
     for name in scenario.labelled_nodes(cluster):
         assert set(history.acknowledged(DATABASES[0])[:-1]) <= cluster.rows(DATABASES[0], name)

@@ -10,7 +10,6 @@ from harness.cluster.faults import FaultPlan, TimedFault
 from harness.executor import LabExecutor
 from harness.lab import Lab
 from harness.procedures import documented, guarded
-from harness.scenario import outcome as scenario_outcome
 
 # A scenario takes minutes on kind. There, this file runs only if it is named, and further cases need --ovn-all.
 pytestmark = pytest.mark.further(unless_named=True)
@@ -29,7 +28,7 @@ ELECTION_TIMER = ClusterSpec().election_timer_ms / 1000
 """The Raft election timer, in cluster seconds."""
 
 
-def assert_stalls_are_short(cluster: LabExecutor, outcome: scenario_outcome.Outcome) -> None:
+def assert_stalls_are_short(cluster: LabExecutor, outcome: scenario.Outcome) -> None:
     """Assert that no write waited longer than one election, and in sb also for ovn-northd to reconnect."""
     assert outcome.stall(Database.NB) <= cluster.timing.election
     assert outcome.stall(Database.SB) <= cluster.timing.election + cluster.timing.northd_backoff

@@ -6,12 +6,12 @@ from harness import scenario
 from harness.cluster import DATABASES, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.procedures import diagnosis
-from harness.scenario import waits
+from harness.scenario import session
 from scenarios import support
 
 pytestmark = support.NOT_IN_DEFAULT_KIND_RUN
 
-TIMEOUT = waits.HEALTHY_TIMEOUT
+TIMEOUT = session.HEALTHY_TIMEOUT
 
 
 def count_writes(client):

@@ -26,7 +26,7 @@ def report(stage: str, runs: int, faults: str = "") -> None:
 def main() -> None:
     time.monotonic = cpu_seconds
     from harness.cli.app import cli
-    from harness.gate._stage_runner import StageRunner
+    from harness.gate.stage_runner import StageRunner
 
     create, run_cases = StageRunner.__init__, StageRunner.run_cases
 

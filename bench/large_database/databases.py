@@ -12,7 +12,7 @@ from pathlib import Path
 
 from bench.large_database.client import ADDRESS_SET, COUNTER_TABLE, FIRST_ADDRESS
 from harness.cluster import DATABASES, Database
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 
 PORTS_PER_SUBNET = 200
 

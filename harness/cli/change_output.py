@@ -15,7 +15,7 @@ from harness.cli.suggestions import add_cluster_arguments
 from harness.cluster import ClusterView
 from harness.errors import BadInput, ExitCode, Interrupted
 from harness.operations.callbacks import Callbacks, Proposal
-from harness.operations.result import ChangeResult, ResultKind
+from harness.operations.changes import ChangeResult, ResultKind
 from harness.operations.stop_control import RunControl
 from harness.procedures.plan import Plan
 from harness.rehearsal.durations import estimate_durations
@@ -24,9 +24,9 @@ from harness.report.page import render
 from harness.report.plan_text import plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter, Reporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
-from harness.report.text import format_checklist
+from harness.report.status_text import format_checklist
+from harness.util.files import TextFiles
 from harness.util.quoting import word
-from harness.util.text_files import TextFiles
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from harness.cli.output import make_directory, print_message, write_atomically
 from harness.gate.controllers import campaign
-from harness.gate.controllers.single_run import Controller
-from harness.gate.program_result import ControllerReport
-from harness.report.uncopied_problems import format_uncopied, serialize_uncopied
+from harness.gate.controllers.controller import Controller
+from harness.gate.result import ControllerReport
+from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
 
 
 def run_controller_gate(

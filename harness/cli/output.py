@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs.files import contains_cluster_state
+from harness.cli.protected_files import check_not_protected
 from harness.cli.suggestions import add_cluster_arguments, command_that_reads
 from harness.errors import BadInput, OvnswapError
-from harness.report.wrapping import wrap_if_prose
+from harness.report.layout import wrap_if_prose
 from harness.util.terminal_text import printable
 
 if TYPE_CHECKING:

@@ -22,12 +22,12 @@ from harness.cli.output import (
     write_atomically,
     write_with_fallback,
 )
-from harness.cluster.recording import MarkKind, Recording
+from harness.cluster.runs.recording import MarkKind, Recording
 from harness.errors import BadInput, ExitCode
 from harness.operations.replan import rehearsal_advice
 from harness.procedures.plan import Plan
 from harness.procedures.request import build_plan
-from harness.rehearsal import campaign, dask_workers, receipt, single_run
+from harness.rehearsal import campaign, receipt, single_run, worker_pool
 from harness.rehearsal.campaign import (
     MAX_TRACED_FAILURES,
     ProgressCallback,
@@ -40,18 +40,11 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data
-from harness.report.rehearsal_live import RehearsalLive
-from harness.report.rehearsal_parts.brief import format_first_failure
-from harness.report.rehearsal_parts.lab_origin import UNKNOWN_ORIGIN, LabOrigin
-from harness.report.rehearsal_plan import step_lines
-from harness.report.rehearsal_text import (
-    TimeLeft,
-    describe_fault_plans,
-    estimate_lines,
-    progress_line,
-    rehearsal_data,
-    rehearsal_lines,
-)
+from harness.report.rehearsal.brief import format_first_failure
+from harness.report.rehearsal.json_data import rehearsal_data
+from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
+from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
+from harness.report.rehearsal.text import describe_fault_plans, estimate_lines, rehearsal_lines, step_lines
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
@@ -110,7 +103,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
     fault_free, baseline = single_run.run_recorded(request.case) if options.report is not None else (None, None)
     with stop_on_signals() as stop:
-        with dask_workers.connect_workers(options.dask) if options.dask else nullcontext() as pool:
+        with worker_pool.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in estimate_lines(replace(request, pool=pool), cases):
                 print_message(line)
             rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
@@ -256,7 +249,7 @@ def _write_reports(
         determinism=rehearsal.again,
     )
     from harness.report.page import render  # Imported lazily because it is slow to load.
-    from harness.report.rehearsal_page import rehearsal_page
+    from harness.report.rehearsal.page import rehearsal_page
 
     recordings: list[Recording] = []  # Rerun each failure to record its timeline, while time remains.
     with suppress(Halted), allow_interruption():

@@ -3,6 +3,10 @@
 A copy is held by a running server or stored in a file, which may have been renamed to take it out of use ("set
 aside"). Code that moves, deletes or creates a database file first uses this module to check that no data would be
 lost. Files are read by parsing the output of ``ovsdb-tool show-log`` (ovsdb-tool(1)).
+
+Two copies with the same cluster ID can have logs that differ at the same index. The bootstrap snapshot lists only the
+first server. If that server loses its log and receives the snapshot again, it can elect itself. Its log then grows
+without the earlier entries, so comparing terms and indexes would prefer it.
 """
 
 from __future__ import annotations
@@ -13,8 +17,7 @@ from dataclasses import replace
 
 from harness.cluster import health
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.divergence import may_have_diverged
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.run_record import RunRecord, unfinished
 from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Node, NodeFiles
 from harness.util.phrases import count_noun
@@ -369,3 +372,21 @@ def read_log(database: Database, name: str, cluster_id: str, text: str) -> Datab
     dates = _DATE_PATTERN.findall(text)
     written, has_left = dates[-1] if dates else "", _LEFT_NOTE_PATTERN.search(text) is not None
     return DatabaseCopy(database, name, cluster_id, own, term, index, commit, members, written, has_left=has_left)
+
+
+def may_have_diverged(view: ClusterView, copy: DatabaseCopy, server_ids: Sequence[str]) -> bool:
+    """Check whether a log of the same cluster, whose configuration is ``server_ids``, may lack the entries of ``copy``.
+
+    A removal can also leave a single member. In that case, the removed server has recorded that it left the cluster, or
+    its address is no longer in NODE_IPS.
+    """
+    hosts = dict(copy.members)
+    if len(server_ids) != 1 or server_ids[0] == copy.server_id or server_ids[0] not in hosts:
+        return False
+    return not copy.has_left and hosts.get(copy.server_id) in view.node_ips
+
+
+def may_lack_entries(view: ClusterView, candidate: DatabaseCopy, copy: DatabaseCopy) -> bool:
+    """Check whether ``candidate`` may be the log of a first server that has elected itself, and lacks ``copy``."""
+    server_ids = [server_id for server_id, _ in candidate.members]
+    return candidate.cluster_id == copy.cluster_id and may_have_diverged(view, copy, server_ids)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.health import majority, margin
-from harness.cluster.rollout_state import RolloutState
+from harness.cluster.rollouts import RolloutState
 
 
 @dataclass(frozen=True, slots=True)

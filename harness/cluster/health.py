@@ -12,9 +12,8 @@ from itertools import combinations
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, ServerEntry
 from harness.cluster.addresses import host_of
-from harness.cluster.failure_templates import LOG_LAG
-from harness.cluster.runs.symptom import CHANGE_PENDING, STALE_MEMBER, UNRESPONSIVE, HealthProblem, Symptom
-from harness.cluster.unqueried import describe_missing_leader, find_unqueried_voters
+from harness.cluster.failed_queries import describe_missing_leader, find_unqueried_voters
+from harness.cluster.problems import CHANGE_PENDING, LOG_LAG, STALE_MEMBER, UNRESPONSIVE, HealthProblem, Symptom
 from harness.util.phrases import count_noun
 
 MAX_LAG = 16

@@ -9,14 +9,13 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from harness.cluster import Node, Pod, RolloutStatus, Workload, gitops, rollout_hold, saved_fields, workload_settings
-from harness.cluster.helm_annotations import read_helm_annotations
+from harness.cluster import Node, Pod, RolloutStatus, Workload, installers, rollouts, saved_fields, workload_fields
+from harness.cluster.client_lists import omit_unused
+from harness.cluster.evidence import find_pod_messages
 from harness.cluster.kube_ovn_releases import release_of_image
-from harness.cluster.logs.pod_messages import find_pod_messages
-from harness.cluster.other_containers import read_other_addresses
-from harness.cluster.ovs_restart.unused_lists import omit_unused
 from harness.cluster.rollout_order import BRAKE, HOLD_SECONDS
 from harness.cluster.sizes import read_memory_limit
+from harness.cluster.workload_fields import read_helm_annotations, read_other_addresses
 
 Object = Mapping[str, Any]
 
@@ -154,7 +153,7 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
     main = container_named(spec["template"]["spec"], container)
     saved, min_ready_seconds = saved_fields.read_trusted(item), spec.get("minReadySeconds", 0)
     # Plans and advice treat a rollout that minReadySeconds delays like a paused one, because neither finishes.
-    is_delayed = not daemon and rollout_hold.is_delayed(spec)
+    is_delayed = not daemon and rollouts.is_delayed(spec)
     if is_delayed:
         min_ready_seconds = saved.get(saved_fields.TEMPORARY_MIN_READY_SECONDS, BRAKE)
     return Workload(
@@ -172,11 +171,11 @@ def parse_workload(kind: str, item: Object, container: str) -> Workload:
         strategy=how.get("type", "RollingUpdate"),
         max_surge=surge,
         max_unavailable=unavailable if surge or unavailable else 1,
-        managed_by=gitops.find_managing_tool(item["metadata"]),
+        managed_by=installers.find_managing_tool(item["metadata"]),
         sets_version_compatibility=sets_version_compatibility(main),
         placing=_read_placement(spec),
         saved=saved,
-        settings=workload_settings.read(item, main),
+        settings=workload_fields.read_workload_settings(item, main),
         release=_container_release(spec["template"]["spec"], container),
         container=str(main["name"]),
         other_addresses=read_other_addresses(spec["template"]["spec"], main["name"]),

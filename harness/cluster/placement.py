@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from harness.cluster import CENTRAL, ClusterView, Fact, Node, chart_values
+from harness.cluster import CENTRAL, ClusterView, Fact, Node, installers
 from harness.util.phrases import join_names
 from harness.util.quoting import word
 
@@ -56,7 +56,7 @@ def dedicated_label_advice(view: ClusterView) -> str:
     members = [word(node.name) for node in view.labelled() if node.address in view.node_ips]
     return (
         f"switch {CENTRAL} to a dedicated label first: kubectl label node {' '.join(members)} {OWN_LABEL}; then make "
-        f"it the only label in the Helm value {chart_values.NODE_LABEL}, and keep all other values. "
+        f"it the only label in the Helm value {installers.NODE_LABEL_VALUE}, and keep all other values. "
         "Argo CD and Flux would revert a direct patch"
     )
 

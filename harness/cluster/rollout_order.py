@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from harness.cluster import ClusterView, Fact, Pod, Workload
-from harness.cluster.other_containers import have_same_addresses
+from harness.cluster.workload_fields import have_same_addresses
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 DELETE_LAST_COST = 1000

@@ -15,9 +15,8 @@ from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime
 from typing import Any
 
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.reversible import MEMBERSHIP_VERBS
-from harness.migrations.run_records import upgrade_run_record
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName
+from harness.migrations import upgrade_run_record
 
 RUNNING, DONE, STOPPED, CONTINUED = "running", "done", "stopped", "continued"
 """The states of a run. A ``stopped`` run ended early. A ``continued`` run was taken over by a later run."""

@@ -1,11 +1,22 @@
-"""Find the Kube-OVN releases that a workload runs or is about to run. They differ while an upgrade is unfinished."""
+"""Find the releases that a cluster runs or is about to run, and those that were not compared with ovnswap's model.
+
+A workload has several Kube-OVN releases while an upgrade is unfinished. A lab that stands for a real cluster gets its
+releases from here.
+"""
 
 from __future__ import annotations
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Pod
-from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change
+from collections.abc import Iterable
+
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Pod, Versions, kube_ovn_releases
+from harness.cluster.kube_ovn_releases import controller_fails_after_leader_change, ovs_patch_release
 from harness.cluster.names import CONTROLLER
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
+from harness.cluster.spec import TODAY
+from harness.util.phrases import join_names
+
+_DEVELOPMENT_BRANCH = "master"
+"""The simulator's profile of Kube-OVN's development branch. It is part of the model, and is not a release."""
 
 
 def find_running_pods(view: ClusterView) -> list[Pod]:
@@ -58,3 +69,40 @@ def select_simulated_release(view: ClusterView) -> str:
 
 def _distinct(*releases: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(None, releases)))
+
+
+def describe_unexamined(versions: Iterable[Versions]) -> str:
+    """Return a sentence that names the unexamined releases in ``versions``, or "" if there are none.
+
+    The sentence has no final period, so that it can follow ``warning:``.
+    """
+    unexamined = find_unexamined(versions)
+    return f"ovnswap has not been checked against {join_names(unexamined)}" if unexamined else ""
+
+
+def find_unexamined(versions: Iterable[Versions]) -> dict[str, str]:
+    """Map the name of each unexamined release to the range of examined releases to compare it with.
+
+    Kube-OVN releases come first. An unknown Kube-OVN release is skipped, because there is no release to name.
+    """
+    kube_ovn: dict[str, str] = {}
+    kubernetes: dict[str, str] = {}
+    for entry in versions:
+        if entry.kube_ovn not in ("", _DEVELOPMENT_BRANCH) and not kube_ovn_releases.is_examined(entry.kube_ovn):
+            kube_ovn[f"Kube-OVN {entry.kube_ovn}"] = f"Kube-OVN {kube_ovn_releases.describe_examined(entry.kube_ovn)}"
+        if entry.kubernetes > kube_ovn_releases.NEWEST_KUBERNETES:
+            examined = f"{_name_kubernetes(kube_ovn_releases.NEWEST_KUBERNETES)} and earlier"
+            kubernetes[_name_kubernetes(entry.kubernetes)] = examined
+    return kube_ovn | kubernetes
+
+
+def _name_kubernetes(release: tuple[int, int]) -> str:
+    return f"Kubernetes {release[0]}.{release[1]}"
+
+
+def select_lab_versions(view: ClusterView, defaults: Versions = TODAY) -> Versions:
+    """Return the cluster's versions, and those of ``defaults`` where they are unknown."""
+    versions = view.versions
+    kubernetes = versions.kubernetes if view.knows(Fact.KUBERNETES) else defaults.kubernetes
+    ovs = versions.ovs or ovs_patch_release(versions.kube_ovn) or defaults.ovs
+    return Versions(kubernetes, select_simulated_release(view) or defaults.kube_ovn, ovs)

@@ -1,4 +1,4 @@
-"""The sizes of a cluster's databases, and the memory that ovn-central may use."""
+"""The sizes of a cluster's databases, the memory that ovn-central may use, and timeouts that grow with the size."""
 
 from __future__ import annotations
 
@@ -12,6 +12,12 @@ MIB = 1 << 20
 
 MIN_MODELED_MIB = 4
 """The file size from which a size matters. Below it, no operation occupies a server for more than half a second."""
+
+LOAD_SECONDS_PER_BYTE = 2.5e-6
+"""The extra time that an operation gets for each byte of the database, in seconds.
+
+The value is three times the time per byte for loading 60 MB from a peer, which was measured on a busy machine.
+"""
 
 
 class DatabaseSizes(NamedTuple):
@@ -52,3 +58,8 @@ def read_memory_limit(container: Mapping[str, Any]) -> int | None:
     except (KeyError, TypeError, ValueError):
         return None
     return limit if limit > 0 else None  # The kubelet treats 0 as unlimited.
+
+
+def extend_timeout(timeout: float, size: int | None) -> float:
+    """Return ``timeout`` plus the time to load, send or convert ``size`` bytes. An unknown size adds nothing."""
+    return timeout + LOAD_SECONDS_PER_BYTE * (size or 0)

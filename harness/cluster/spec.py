@@ -1,16 +1,19 @@
-"""The specification of a lab cluster."""
+"""The specification of a lab cluster, the check that it lists no node twice, and the versions that a user specifies."""
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.cluster import ClusterView, Database, Fact, Versions, nb_leader
 from harness.cluster.addresses import split_list
+from harness.cluster.client_lists import find_deferred
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN, ovs_patch_release
-from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.tls import find_real_tls
+from harness.errors import BadInput
 
 FIRST_ADDRESS_OCTET = 3
 """The last octet of the first node's address. Nodes get .3, .4, .5 and so on, as in the Kube-OVN documentation."""
@@ -171,3 +174,42 @@ def with_installation(spec: ClusterSpec, view: ClusterView) -> ClusterSpec:
             for workload in find_deferred(view)
         ),
     )
+
+
+def find_duplicate_node(spec: ClusterSpec) -> str:
+    """Return the name of a node that ``spec`` lists more than once, or "" if there is none."""
+    return next((name for name, count in Counter(spec.node_names()).items() if count > 1), "")
+
+
+def check_distinct_nodes(spec: ClusterSpec) -> None:
+    """Raise :class:`BadInput` if ``spec`` lists a node twice. This can happen if it was inferred from a runbook."""
+    if name := find_duplicate_node(spec):
+        raise BadInput(
+            f"the cluster to test on is inconsistent: it lists the node {name} twice",
+            why="a runbook or script may not show which address belongs to which node",
+            todo="pass a cluster file with --from (see ovnswap collect -h)",
+        )
+
+
+def override_versions(
+    base_versions: Versions, kubernetes: str | None, kube_ovn: str | None, ovs: str | None, *, known_ovs: str = ""
+) -> Versions:
+    """Return ``base_versions``, overridden by each version that is not None.
+
+    The OVS release is the first of these that is available: ``ovs``, ``known_ovs``, the release that ``kube_ovn``
+    ships, and the one in ``base_versions``. ``known_ovs`` is the release that the input shows or records.
+
+    Raise :class:`BadInput` if ``kubernetes`` is malformed. The other two versions are not validated.
+    """
+    if kubernetes is not None:
+        match = re.fullmatch(r"v?([0-9]{1,2})\.([0-9]{1,3})(?:\..*)?", kubernetes)
+        if match is None:
+            raise BadInput(
+                f"invalid Kubernetes version {kubernetes!r}", todo="use MAJOR.MINOR, for example --kubernetes 1.20"
+            )
+        base_versions = replace(base_versions, kubernetes=(int(match[1]), int(match[2])))
+    if kube_ovn is not None:
+        base_versions = replace(base_versions, kube_ovn=kube_ovn)
+    if ovs is None:
+        ovs = known_ovs or ovs_patch_release(kube_ovn or "") or base_versions.ovs
+    return replace(base_versions, ovs=ovs)

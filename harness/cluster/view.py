@@ -12,19 +12,14 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.client_ports.probes import PortProbe
-from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.file_source import FileSource
-from harness.cluster.helm_annotations import HelmAnnotations
+from harness.cluster.client_port_probes import PortProbe
+from harness.cluster.evidence import Certificate, ChainCheck, Evidence, PodLog, Symptom
+from harness.cluster.file_states import FileProblem, FileSource, FileState
 from harness.cluster.kube_ovn_releases import DEFAULT_KUBERNETES
-from harness.cluster.logs.acceptance import Acceptance
-from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
-from harness.cluster.logs.lines import Message
-from harness.cluster.other_containers import OtherAddresses
+from harness.cluster.log_lines import Message
+from harness.cluster.preflight import Acceptance
 from harness.cluster.run_record import RunRecord
-from harness.cluster.start_failure import PodLog
-from harness.cluster.symptoms import Symptom
-from harness.cluster.workload_settings import WorkloadSettings
+from harness.cluster.workload_fields import HelmAnnotations, OtherAddresses, WorkloadSettings
 
 CENTRAL = "ovn-central"
 """The name of the database Deployment and its container, and the value of its pods' ``app`` label."""
@@ -343,7 +338,7 @@ class Workload:
           them.
         is_status_current: Whether the pod counts are known to describe the current template.
         helm: The Helm release that the object's annotations name.
-        is_held: Whether a run has resumed the rollout for its first pod (:mod:`harness.cluster.rollout_hold`).
+        is_held: Whether a run has resumed the rollout for its first pod (:mod:`harness.cluster.rollouts`).
           ``paused`` and ``min_ready_seconds`` then have the values that the run's next pause will set.
     """
 

@@ -29,7 +29,7 @@ from harness.emulator.kube import jsonpath
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.kube.requests import JSON_PATCH, TABLE, RequestHandlers, RequestTarget, ResponseOptions
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE, Containers, NotRunning
-from harness.shell.cmdline.kubectl_options import parse_kubectl_arguments
+from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.interpreter import Shell, Streams, read_nothing
 
 _VALUE_OPTIONS = (

@@ -16,15 +16,15 @@ from importlib import resources
 from typing import Any
 
 from fake_kube.api_errors import Refusal
-from harness.emulator._ovnswap_program import run_ovnswap
 from harness.emulator.change_log import ChangeLog
 from harness.emulator.clock import Over, ScriptClock
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.kubectl import InProcessKubectl, NeedsRealKubectl
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE, REBOOT_REQUIRED_FILE, Containers, NotRunning
+from harness.emulator.ovnswap_program import run_ovnswap
 from harness.emulator.script_paths import SCRIPT_ROOT, choose_script_directory, join_path
 from harness.emulator.workloads import targets_absent_application
-from harness.shell.cmdline import kubectl_options
+from harness.shell.cmdline import arguments
 from harness.shell.cmdline.normalize import split_by_target
 from harness.shell.coreutils import standard_programs
 from harness.shell.errors import MissingProgram, Unknown, UnsupportedRequest
@@ -190,7 +190,7 @@ class OperatorShell(ShellHooks):
     async def _kubectl(self, call: ProgramCall) -> int:
         if call.words[:1] == ["ovnswap"]:
             return await self._ovnswap(replace(call, words=call.words[1:]))
-        parsed = [*kubectl_options.parse_kubectl_arguments(call.words)]
+        parsed = [*arguments.parse_kubectl_arguments(call.words)]
         names = [part for part in parsed if isinstance(part, str)]
         options = {part.name: part for part in parsed if not isinstance(part, str)}
         self._record_command(call, ["kubectl", *call.words])

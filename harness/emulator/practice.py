@@ -11,11 +11,11 @@ from typing import Any
 from harness.cluster import CENTRAL, DATABASES, Database, health, run_record
 from harness.cluster.client_history import History
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.missing_files import find_members_without_file, with_missing_files
-from harness.cluster.ovs_restart.counting import SwitchRestarts
-from harness.cluster.recording import MarkKind, Recording
-from harness.cluster.runs.actual_state import with_lab_reports
-from harness.cluster.runs.symptom import HealthProblem, Symptom
+from harness.cluster.file_checks import find_members_without_file, with_missing_files
+from harness.cluster.problems import HealthProblem, Symptom
+from harness.cluster.runs.lab_state import with_lab_reports
+from harness.cluster.runs.recording import MarkKind, Recording
+from harness.cluster.switches import SwitchRestarts
 from harness.emulator.clock import LabClock
 from harness.emulator.machine_events import Infrastructure
 from harness.emulator.protocols import LabCluster
@@ -25,13 +25,12 @@ from harness.invariants import CATALOGUE, Grade
 from harness.invariants.actions import OPERATOR, OperatorAction
 from harness.invariants.base import Violation
 from harness.procedures.plan import Plan
-from harness.procedures.steps.client_ports import add_port_probes
+from harness.procedures.rules.client_ports import add_port_probes
 from harness.report.status import IncompleteChange, build_status_report
-from harness.report.text import status_lines
+from harness.report.status_text import status_lines
 from harness.report.wording import format_margins
 from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
-from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
-from harness.runner.final_write import await_service
+from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit, await_service
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, Observer
 from harness.tape import Tape

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.cluster import DATABASES
-from harness.cluster.recording import RecordedAttempt, RecordedStep
+from harness.cluster.runs.recording import RecordedAttempt, RecordedStep
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.practice import PracticeResult
 from harness.emulator.sandbox.unsupported import assess_unsupported

@@ -17,7 +17,7 @@ import importlib
 import importlib.util
 from typing import TYPE_CHECKING
 
-from harness.cluster.duplicate_nodes import check_distinct_nodes
+from harness.cluster.spec import check_distinct_nodes
 from harness.errors import BadInput
 from harness.util import extras
 

@@ -21,18 +21,18 @@ from harness.cluster import (
     RolloutStatus,
     Versions,
     Workload,
-    gitops,
+    installers,
     kube_objects,
-    rollout_hold,
+    rollouts,
     saved_fields,
 )
 from harness.cluster.addresses import split_list
 from harness.cluster.installation import Installation
 from harness.cluster.names import MONITOR
 from harness.cluster.rollout_order import HOLD_SECONDS, is_updated
+from harness.cluster.rollouts import mark_pods_behind
 from harness.cluster.runs.commands import CommandRunner
-from harness.cluster.runs.pod_stops import CheckerAction, PodStop
-from harness.cluster.template_changes import mark_pods_behind
+from harness.cluster.runs.lab_state import CheckerAction, PodStop
 from harness.errors import Inconclusive, StepFailed, WaitTimeout
 from harness.executor import Reply, Timing
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Backend, Object, ObjectApi
@@ -133,7 +133,7 @@ class ObjectPatcher:
         patch: Object = {"spec": {"paused": True}}
         known = self._baselines.get(("Deployment", name))
         if known is not None and known["spec"].get(saved_fields.MIN_READY_SECONDS) == HOLD_SECONDS:
-            patch = rollout_hold.build_pause_patch(saved_fields.read_trusted(known))
+            patch = rollouts.build_pause_patch(saved_fields.read_trusted(known))
         deadline, was_resumed = self._deadline(), name in self.resumed_rollouts
         request = f"deployment/{name}", deadline, "Deployment", self._namespace, name
         item = None
@@ -170,7 +170,7 @@ class ObjectPatcher:
             f"{_generation(before)} to {_generation(item)}): "
             f"{', '.join(sorted(fields))}",
             why="the plan is based on the previous spec",
-            todo=gitops.conflict_remediation(item["metadata"])
+            todo=installers.conflict_remediation(item["metadata"])
             + "; this also rolls out that change unless you revert it first" * (item["spec"].get("paused") is True),
         )
 
@@ -525,7 +525,7 @@ class ClusterExecutor(Backend, ABC):
 
     def resume(self, workload: str) -> None:
         self._patcher.resumed_rollouts.add(workload)
-        if rollout_hold.is_hold_requested():
+        if rollouts.is_hold_requested():
             self._patcher.patch_workload("Deployment", workload, _build_hold_patch)
         else:
             self._set_spec_fields(workload, paused=False)
@@ -621,7 +621,7 @@ def _build_hold_patch(item: Object) -> Object | None:
         return None
     field = saved_fields.PROGRESS_DEADLINE
     deadline = saved_fields.read_trusted(item).get(field) or item["spec"].get(field)
-    return rollout_hold.build_hold_patch(deadline or rollout_hold.DEFAULT_PROGRESS_DEADLINE)
+    return rollouts.build_hold_patch(deadline or rollouts.DEFAULT_PROGRESS_DEADLINE)
 
 
 def _manifest_kind(kind: str) -> str:

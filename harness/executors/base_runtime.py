@@ -21,7 +21,7 @@ from fake_kube.start_script import ScriptRunner, start_script
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.addresses import raft_address
 from harness.cluster.faults import FAULT_PROPERTIES, LATENT_FAULTS, NETWORK_FAULTS, STARTS_LATE, Fault, FaultKind
-from harness.cluster.runs.pod_stops import CheckerAction, CheckerActionKind
+from harness.cluster.runs.lab_state import CheckerAction, CheckerActionKind
 from harness.errors import BadInput
 
 SIGKILL_EXIT_CODE = 137

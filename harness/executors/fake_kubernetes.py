@@ -19,22 +19,21 @@ from fake_kube.store import Store
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, Node, NodeFiles, Report, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import Client
-from harness.cluster.client_ports.probes import PortProbe, PortState, add_missing_probes
+from harness.cluster.client_port_probes import PortProbe, PortState, add_missing_probes
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.installation import Installation
 from harness.cluster.names import CONTROLLER
-from harness.cluster.ovs_restart.counting import SwitchReader
-from harness.cluster.ovs_restart.sb_remote import OVS_APP
 from harness.cluster.runs.commands import CommandLog
-from harness.cluster.runs.pod_stops import CheckerAction, PodStop, StopReason
+from harness.cluster.runs.lab_state import CheckerAction, PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import OVS_APP, SwitchReader
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Reply
-from harness.executors._switch_watch import SwitchWatch
 from harness.executors.backend import FIELD_MANAGER, ApiRequestError, Object
 from harness.executors.base import ClusterExecutor, ObjectSnapshot
 from harness.executors.base_runtime import BaseMachine, BaseRuntime, MachineFaults
 from harness.executors.call_reports import enable_call_reports
+from harness.executors.switch_watch import SwitchWatch
 
 R = TypeVar("R", bound=BaseRuntime[Any, Any])
 

@@ -13,8 +13,8 @@ from functools import cache
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView
 from harness.procedures.plan import Plan
+from harness.report.layout import wrap_text
 from harness.report.plan_text import INDENT, StyledLine
-from harness.report.wrapping import wrap_text
 from harness.util.quoting import word
 
 _READ_UID = "kubectl get namespace kube-system -o 'jsonpath={.metadata.uid}'"

@@ -3,6 +3,9 @@
 Earlier steps replace pods and change the membership. The commands therefore look up pods by node, and query only nodes
 that have a server at that point. They also look up values that the plan does not know, such as the label by which
 ovn-central selects nodes (``MASTER_NODES_LABEL`` in the Kube-OVN chart). All output formats use these commands.
+
+Printed commands record no run of their own, so one command closes the recorded runs that the plan reverses. Without it,
+``status`` would advise resuming the reversed run, and ``resume`` would make its change again.
 """
 
 from __future__ import annotations
@@ -11,10 +14,12 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact
-from harness.export.guarded_commands import add_checks, check_remaining_members
-from harness.export.leader_files import PrintedCommand
-from harness.export.reversed_runs import find_closing_step, format_closing_command
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, health, run_record
+from harness.cluster.preflight import OK
+from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.saved_fields import has_temporary_min_ready
+from harness.export.guarded_commands import PrintedCommand, add_checks, check_remaining_members
+from harness.procedures.diagnosis.plan_checks import check_drift
 from harness.procedures.rules.printed import RuleCheck, format_label_selector
 from harness.procedures.steps import (
     AwaitInOrder,
@@ -27,14 +32,15 @@ from harness.procedures.steps import (
     Step,
     Unlabel,
 )
-from harness.procedures.steps.command_comments import (
+from harness.procedures.steps.command_lines import (
     CONDITION_PREFIX,
     CommentedCommand,
     CommentKind,
     PodDeletion,
     StepCommand,
+    in_each_pod,
+    query_storage_status,
 )
-from harness.procedures.steps.command_lines import in_each_pod, query_storage_status
 from harness.procedures.steps.projection import project_views
 from harness.report.wording import execution_node, format_condition, has_no_placeholder, split_comment
 from harness.util.quoting import Expression, clean, word
@@ -246,3 +252,42 @@ def _label_command(node: str, added: bool) -> CommentedCommand:
     hint = "if this fails, run: ovnswap explain platform-label"
     command = f"""kubectl label node {word(node)} $(echo "$label" | sed '{edit}')"""
     return CommentedCommand(command, hint, CommentKind.INSTRUCTION)
+
+
+def find_closing_step(steps: Sequence[Step], view: ClusterView) -> int | None:
+    """Return the index of the step that closes the runs, or None if the cluster shows no incomplete change."""
+    if not any(isinstance(step, ConfirmEnd) for step in steps) or (central := view.workload(CENTRAL)) is None:
+        return None
+    is_controlled = central.paused or has_temporary_min_ready(central)
+    if not is_controlled and all(check.verdict == OK for check in check_drift(view)):
+        return None
+    return next((index for index, step in enumerate(steps) if not (step.read_only or step.on_node)), None)
+
+
+def format_closing_command(steps: Sequence[Step], view: ClusterView) -> CommentedCommand:
+    """Return a command that closes each open run which removes a final member, or adds a node that the plan removes.
+
+    A cluster file does not contain the records, so the command selects them when it runs. A run of a user's procedure
+    stays open, because only ``abort`` runs its cleanup steps.
+    """
+    final = next(step.addresses for step in reversed(steps) if isinstance(step, ConfirmEnd))
+    removed = {*view.node_ips, *health.all_member_hosts(view), *(node.address for node in view.labelled())} - {*final}
+    requests = [f'(remove|replace)","node":"{_format_names(view, final)}(","spare":"[^"]*)?']
+    if removed:
+        requests.append(f'add","node":"{_format_names(view, sorted(removed))}')
+    is_open = f'"state":"({run_record.RUNNING}|{run_record.STOPPED})"'
+    closed = f'"state":"{run_record.ABORTED}"'
+    edit = f's/("verb":"({"|".join(requests)})","procedure":"{ProcedureName.GUARDED}"[^{{}}]*){is_open}/\\1{closed}/g'
+    lease = f"lease {run_record.LEASE} -n {word(view.namespace)}"
+    path = f"jsonpath={{.metadata.annotations.{run_record.ANNOTATION}}}"
+    command = (
+        f"runs=$(kubectl get {lease} --ignore-not-found -o {word(path)}) && "
+        f"""closed=$(printf '%s\\n' "$runs" | sed -E {word(edit)}) && """
+        f'{{ [ "$closed" = "$runs" ] || kubectl annotate {lease} --overwrite "{run_record.ANNOTATION}=$closed"; }}'
+    )
+    return CommentedCommand(command, "close a stopped run that this plan reverses", CommentKind.REMARK)
+
+
+def _format_names(view: ClusterView, hosts: Iterable[str]) -> str:
+    """Return a regular expression for the names of the nodes at ``hosts``. Only a dot is special in a node's name."""
+    return f"({'|'.join(view.name_at(host).replace('.', '[.]') for host in hosts)})"

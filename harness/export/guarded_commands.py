@@ -1,22 +1,26 @@
 """Add the checks of the safety rules to the commands of a step.
 
-Each precondition builds its own check in ``harness.procedures.rules``. This module decides where the checks go.
-The checks name the nodes that the plan expects at that point, and query the cluster when the operator runs them.
+Each precondition builds its own check in ``harness.procedures.rules``. This module builds the commands for the rules
+about order, and decides where the checks go. The checks name the nodes that the plan expects at that point, and query
+the cluster when the operator runs them.
+
+A file check precedes each leadership transfer that can restart the leader. The printed commands cannot know which
+member will lead, and one transfer can pass the leadership to the sender of the next one. They therefore check every pod
+that a command may ask to transfer.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, rollout_order
-from harness.cluster.transfer_risk import can_transfer_stop_leader, is_release_known_to_be_affected
-from harness.export import check_commands
-from harness.export.leader_files import PrintedCommand, TransferLoop, add_leader_file_checks
-from harness.procedures import safety_rules, steps
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd, rollout_order
+from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_release_known_to_be_affected
+from harness.procedures import steps
 from harness.procedures.rules import (
     address_listed,
     addresses_kept,
+    catalogue,
     client_ports,
     disk_space,
     files_intact,
@@ -34,25 +38,40 @@ from harness.procedures.rules import (
     retire_non_member,
     servers_stopped,
 )
+from harness.procedures.rules.catalogue import LEADERS_LISTED
 from harness.procedures.rules.printed import (
+    EACH_POD,
     RuleCheck,
+    are_following,
     describe_check,
     find_listed_nodes,
     find_serving_pods,
+    format_node_patterns,
+    format_patterns,
     format_test,
     format_wait,
+    in_pods_on,
+    list_running_pods,
+    select_nodes,
+    stop_unless,
+    wait_until,
 )
-from harness.procedures.steps import Step, command_lines
-from harness.procedures.steps.command_comments import PodDeletion
+from harness.procedures.steps import RemoveStale, RestartPod, Step, command_lines
+from harness.procedures.steps.command_lines import PodDeletion, StepCommand
 from harness.procedures.steps.projection import with_central_pods
-from harness.util.quoting import clean
+from harness.util.quoting import clean, word
+
+_MAX_TRANSFERS = 16
+
+PrintedCommand = StepCommand | RuleCheck
+"""A step's own command, or a check that an export adds. ``str()`` returns the line to print."""
 
 
 def add_checks(step: Step, view: ClusterView, commands: Sequence[PrintedCommand]) -> tuple[PrintedCommand, ...]:
     """Return ``commands`` with the checks that guard ``step``. ``view`` is the predicted view before the step."""
     own = _add_own_checks(step, view, commands)
     guarded = add_leader_file_checks(step, view, own, find_serving_pods(view))
-    if not (guarded and isinstance(step, safety_rules.LOCK_FREE.steps)):
+    if not (guarded and isinstance(step, catalogue.LOCK_FREE.steps)):
         return guarded
     return (lock_free.print_check(view), *guarded)
 
@@ -167,7 +186,7 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     addresses = {pod.address for pod in serving}
     names = [pod.node for pod in serving if pod.node is not None]
     incomplete = [pod.node for pod in serving if pod.node and not addresses.issubset(nb_leader.node_ips_of(pod))]
-    return check_commands.move_leader_off(view, nodes, database, names, incomplete if incomplete != names else ())
+    return move_leader_with_retries(view, nodes, database, names, incomplete if incomplete != names else ())
 
 
 def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[RuleCheck]:
@@ -181,7 +200,7 @@ def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bo
                 purpose = f"move the leader of {database} off {' and '.join(nodes)}"
                 if printed.STOP_PREFIX in command:
                     purpose += ", and stop if this prints STOP"
-                yield TransferLoop(safety_rules.LEADERS_LISTED.id, command, clean(purpose), nodes=tuple(nodes))
+                yield TransferLoop(catalogue.LEADERS_LISTED.id, command, clean(purpose), nodes=tuple(nodes))
 
 
 def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[RuleCheck]:
@@ -191,14 +210,14 @@ def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[Rul
         return
     nodes = [*(pod.node for pod in stopping if pod.node), *nodes]
     problem = f"the leader of nb may be on {' or '.join(nodes)} again -> repeat this step from its first command"
-    test = check_commands.is_leader_elsewhere(view, nodes, Database.NB)
-    yield format_test(safety_rules.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
+    test = is_leader_elsewhere(view, nodes, Database.NB)
+    yield format_test(catalogue.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
 
 
 def _move_leaders_off(view: ClusterView, pod: Pod) -> Iterator[RuleCheck]:
     for database in DATABASES:
         command = command_lines.transfer_leadership(view, pod.name, database)
-        yield describe_check(safety_rules.LEADER_MOVED, command, f"move the leader of {database} off {pod.node}")
+        yield describe_check(catalogue.LEADER_MOVED, command, f"move the leader of {database} off {pod.node}")
 
 
 # -- The checks of each step --
@@ -236,8 +255,8 @@ def _guard_roll(
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
-            wait = check_commands.wait_for_server_stop(view, stopping[0].node or "")
-            yield describe_check(safety_rules.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
+            wait = wait_for_server_stop(view, stopping[0].node or "")
+            yield describe_check(catalogue.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
             yield from transfers
 
 
@@ -319,8 +338,149 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[Printe
     yield kick_quorum.print_check(view, nodes, step.database, is_first_kick=is_first_kick)
     yield from commands
     if is_first_kick:
-        is_removed = check_commands.is_removed_by_leader(view, nodes, step.database, step.address)
-        yield format_wait(safety_rules.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
+        is_removed = is_removed_by_leader(view, nodes, step.database, step.address)
+        yield format_wait(catalogue.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
     else:
         is_removed = printed.is_not_member(view, nodes, (step.database,), step.address)
-        yield format_wait(safety_rules.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
+        yield format_wait(catalogue.KICK_QUORUM, is_removed, f"no {step.database} member lists {step.address}")
+
+
+def is_removed_by_leader(view: ClusterView, nodes: Sequence[str], database: Database, address: str) -> str:
+    """Return a test that the leader is on one of ``nodes``, and has committed the removal of the server at ``address``.
+
+    Until then, the leader's status has the address in the line ``Removing server``.
+    """
+    patterns = format_patterns(("Role: leader", f":[{address}]:", f":{address}:"))
+    summary = f"{command_lines.query_status(view, EACH_POD, database)} | grep -oF {patterns} | tr -d '\\n'; echo"
+    return f"{in_pods_on(view, nodes, summary)} | grep -cx 'Role: leader' | grep -qx 1"
+
+
+def is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+    """Return a test that a server outside ``nodes`` reports that it is the leader of ``database``."""
+    pods = f"{list_running_pods(view)} | grep -vF {format_node_patterns(nodes)}"
+    statuses = f"{pods} | while read -r p rest; do {command_lines.query_status(view, EACH_POD, database)}; done"
+    return f"{statuses} | grep -c '^Role: leader' | grep -qx 1"
+
+
+def move_leader_with_retries(
+    view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str], outdated: Sequence[str] = ()
+) -> str:
+    """Return a command that transfers leadership until the leader of ``database`` is not on one of ``nodes``.
+
+    The attempts are limited, because older OVS releases always choose the same successor. Two of the nodes can then
+    pass the leadership back and forth. If a transfer cannot stop the leader, a failed request also ends the attempts,
+    because a later transfer is safe.
+
+    If a transfer can stop the leader, each attempt first waits for the pods on ``members``. Only one node then
+    transfers, and the command waits for the leader checker. These releases choose a random successor, so they get more
+    attempts. During the wait, ovn-northd's lock leaves the ``outdated`` nodes, whose pods may not list the successor.
+    Only a leader on another node ends the attempts early. On a release that is known to be affected, the command fails
+    if it finds no such leader, because leadership would then have to move while another member is down.
+    """
+    is_leader = f"{command_lines.query_status(view, EACH_POD, database)} | grep -q '^Role: leader'"
+    if not can_transfer_stop_leader(view):
+        transfers = in_pods_on(
+            view, nodes, f"{is_leader} && {command_lines.transfer_leadership(view, EACH_POD, database)}"
+        )
+        return f"for try in 1 2 3 4; do {transfers} | grep . || break; sleep 2; done"
+    wait = wait_until(are_following(view, members, DATABASES, is_ready=True))
+    # Move both databases, because the other one would need an election if the container exited. If pods need the
+    # leader of nb to start, nb moves alone (see harness.cluster.transfer_risk.select_databases).
+    databases = (database,) if nb_leader.is_required_at_start(view) else DATABASES
+    transfers = "; ".join(command_lines.transfer_leadership(view, EACH_POD, selected) for selected in databases)
+    from_one_node = in_pods_on(view, nodes, f"{is_leader} || continue; {transfers}; break")
+    pause = f"sleep {CHECKER_ROUND}"
+    if outdated:
+        script = word(northd.build_northd_script(*northd.REQUEUE))
+        requeue = in_pods_on(view, outdated, command_lines.in_pod(view, EACH_POD, f"sh -c {script}"))
+        pause = f"sleep 1; {requeue}; {pause}"
+    has_moved = is_leader_elsewhere(view, nodes, database)
+    loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {has_moved} && break; {from_one_node}; {pause}; done"
+    if not is_release_known_to_be_affected(view):
+        # So many failed attempts indicate an OVS with a fixed successor, which only the unaffected releases ship.
+        # A failure would stop their operators at every retry.
+        return loop
+    problem = (
+        f"the leader of {database} may still be on {' or '.join(nodes)}, so the next restart could cost quorum -> "
+        "fix any kubectl error above, check whether the other members lag behind, and run this command again"
+    )
+    return f"{loop}; {stop_unless(has_moved, LEADERS_LISTED, problem)}"
+
+
+def wait_for_server_stop(view: ClusterView, node: str) -> str:
+    """Return a command that waits up to a minute until the nb server in the terminating pod on ``node`` has stopped."""
+    pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep ' Terminating '"
+    query = command_lines.query_status(view, EACH_POD, Database.NB)
+    statuses = f"{pods} | {select_nodes([node])} | while read -r p rest; do {query}; done"
+    return f"for try in $(seq 60); do {statuses} | grep ^Role: || break; sleep 1; done"
+
+
+@dataclass(frozen=True, slots=True)
+class TransferLoop(RuleCheck):
+    """A command that waits for healthy members, and then asks any leader on ``nodes`` to transfer."""
+
+    nodes: tuple[str, ...]
+
+
+def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequence[Database] = DATABASES) -> RuleCheck:
+    """Return the check of the files in ``pod``, which runs on ``node`` and may be asked to transfer leadership."""
+    rule = catalogue.FILES_INTACT
+    problem = (
+        f"the files on {node} are damaged or could not be checked, and a leadership transfer can restart its servers "
+        f"-> follow ovnswap explain {rule.id}"
+    )
+    test = printed.stop_unless(files_intact.are_files_intact(view, pod, databases), rule, problem)
+    return RuleCheck(rule.id, test, f"check the database files on {clean(node)}, and stop if this prints STOP")
+
+
+def add_leader_file_checks(
+    step: Step, view: ClusterView, commands: Sequence[PrintedCommand], serving: Sequence[Pod]
+) -> tuple[PrintedCommand, ...]:
+    """Return ``commands`` with a check of each leader or ``serving`` pod before its first transfer, if it has none."""
+    if not can_transfer_stop_leader(view):
+        return tuple(commands)
+    # A repair has renamed the files that it rebuilds.
+    rebuilt = step.databases if isinstance(step, RestartPod) else ()
+    databases = [database for database in DATABASES if database.value not in rebuilt]
+    # A pod that was kicked from one database is not Ready, but can still lead the other one.
+    leaders = {leader[0] for database in databases if (leader := view.leader(database)) is not None}
+    running = [pod for pod in view.pods_of(CENTRAL) if pod in serving or (pod.active and pod.node in leaders)]
+    guarded = _check_before_own_kick(step, view, running)
+    for command in commands:
+        senders = [pod for pod in running if _may_transfer(view, pod, command)]
+        unchecked = [pod for pod in senders if not _is_checked(view, pod, databases, guarded)]
+        added = [check_leader_files(view, pod.name, pod.node or "", databases) for pod in unchecked]
+        waits = [index for index, line in enumerate(guarded) if _is_health_wait(line)]
+        if added and waits and not isinstance(command, TransferLoop):
+            # Repeat the latest wait after the checks, because checking a large file can take a minute.
+            latest = waits[-1]
+            guarded[latest:latest] = [guarded[latest], *added]
+        else:
+            guarded += added
+        guarded.append(command)
+    return tuple(guarded)
+
+
+def _check_before_own_kick(step: Step, view: ClusterView, running: Sequence[Pod]) -> list[PrintedCommand]:
+    """Return the check of a leader to which a repair sends its own kick, because that kick makes it transfer."""
+    if not isinstance(step, RemoveStale):
+        return []
+    recipient = command_lines.find_leader_pod_name(view, step.database)
+    pods = [pod for pod in running if pod.name == recipient and pod.node == step.node]
+    return [check_leader_files(view, pod.name, step.node, (step.database,)) for pod in pods]
+
+
+def _may_transfer(view: ClusterView, pod: Pod, command: PrintedCommand) -> bool:
+    if isinstance(command, TransferLoop):
+        return pod.node in command.nodes
+    return any(command_lines.transfer_leadership(view, pod.name, database) in str(command) for database in DATABASES)
+
+
+def _is_checked(view: ClusterView, pod: Pod, databases: Sequence[Database], commands: Sequence[PrintedCommand]) -> bool:
+    test = files_intact.are_files_intact(view, pod.name, databases)
+    return any(str(command).startswith(test) for command in commands)
+
+
+def _is_health_wait(command: PrintedCommand) -> bool:
+    health_rules = (catalogue.OTHERS_HEALTHY.id, catalogue.REPAIR_HEALTHY.id)
+    return isinstance(command, RuleCheck) and command.rule_id in health_rules

@@ -17,17 +17,16 @@ from harness.export.rollback import (
     format_reverse_commands,
     format_spare_commands,
 )
-from harness.procedures.notes.timing import NoteTiming, select_tasks
-from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.plan import NoteTiming, Plan, StepForecast, select_tasks
 from harness.procedures.request import PlanRequest
-from harness.procedures.safety_rules import Route, describe_unenforced_rules
+from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.steps import RollNextPod
 from harness.rehearsal.durations import estimate_durations
+from harness.report.layout import HELM_COMMAND
 from harness.report.plan_impact import CLUSTER_OPTIONS, describe_lasting_effects, format_workload_impact
 from harness.report.plan_text import describe_hazards
-from harness.report.text import check_lines
+from harness.report.status_text import check_lines
 from harness.report.wording import format_lowest_tolerance, format_margin, subject
-from harness.report.wrapping import HELM_COMMAND
 from harness.util.durations import format_minutes
 from harness.util.quoting import clean
 

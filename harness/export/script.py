@@ -2,6 +2,13 @@
 
 The script verifies each step and stops when manual action is required. It contains one call per step, plus the shell
 functions that these calls need.
+
+The script lists the members' addresses, so that it can detect a change since the export. A step that runs as literal
+commands gets a precondition, which is a shell function that corresponds to one of the step's guards.
+
+The script checks its RBAC permissions before its first change. A permission is written as ``VERB:RESOURCE``. The suffix
+``@cluster`` marks one that is not limited to Kube-OVN's namespace. Writing the Lease is not required, because the
+script only warns if it cannot record its progress.
 """
 
 from __future__ import annotations
@@ -14,14 +21,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import resources
 
-from harness.cluster import CENTRAL, ClusterView, Fact
-from harness.cluster.backups.copy_scripts import PRINT_BACKUP
-from harness.cluster.client_ports.script import PROBE_SCRIPT
+from harness.cluster import CENTRAL, ClusterView, Fact, health
+from harness.cluster.backups.scripts import PRINT_BACKUP
+from harness.cluster.client_port_probes import PROBE_SCRIPT
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import RunRecord
 from harness.export.cluster_identity import ClusterIdentity
 from harness.export.commands import NODE_LABEL_TEMPLATE, CommandLine, find_old_addresses, step_commands
-from harness.export.known_members import CHECK_FUNCTION, format_member_assignments
 from harness.export.markers import script_data
 from harness.export.rollback import (
     Rollback,
@@ -30,13 +36,11 @@ from harness.export.rollback import (
     format_reverse_commands,
     format_spare_commands,
 )
-from harness.export.script_permissions import find_permissions
-from harness.export.script_preconditions import add_precondition
-from harness.procedures.notes.timing import NoteTiming, select_tasks
-from harness.procedures.plan import Plan, StepForecast, is_guarded
+from harness.procedures import steps
+from harness.procedures.plan import NoteTiming, Plan, StepForecast, is_guarded, select_tasks
 from harness.procedures.request import record_fields_for_plan
 from harness.procedures.rules import disk_space
-from harness.procedures.safety_rules import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
+from harness.procedures.rules.catalogue import LOCK_FREE, SAME_CLUSTER, Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CheckDirectory,
     ForgetNode,
@@ -50,10 +54,11 @@ from harness.procedures.steps import (
     StopCentral,
 )
 from harness.procedures.steps.projection import project_views
+from harness.procedures.steps.repair import find_allowed_leaders
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
+from harness.report.layout import wrap_command, wrap_text
 from harness.report.plan_text import format_tolerance, group_by_phase, header_lines
 from harness.report.wording import execution_node
-from harness.report.wrapping import wrap_command, wrap_text
 from harness.util.quoting import clean, word
 
 _USAGE = (
@@ -119,6 +124,25 @@ _COMMAND_INDENT, _UNDO_INDENT = 4, 7
 """The columns of the commands in the header and in an ``undo`` comment."""
 _MESSAGE_WIDTH = 72
 """The width of a message whose ``say`` command fits in 80 columns."""
+
+CHECK_FUNCTION = "check_members"
+
+_ALWAYS = "list:pods get:pods create:pods/exec get:deployments.apps get:leases.coordination.k8s.io"
+_PERMISSIONS_BY_COMMAND = {
+    r"get node": "list:nodes@cluster",
+    r"(?:label|cordon|drain)": "get:nodes@cluster patch:nodes@cluster",
+    r"delete node": "delete:nodes@cluster",
+    r"drain": "list:pods@cluster create:pods/eviction@cluster",
+    r"annotate pod": "patch:pods",
+    r"delete pod": "delete:pods",
+    r"(?:wait|delete pod)": "watch:pods",
+    r"scale": "patch:deployments.apps/scale",
+    r"(?:patch|set env|rollout (?:pause|resume|restart)) deployment": "patch:deployments.apps",
+    r"(?:set env|rollout restart) daemonset": "get:daemonsets.apps patch:daemonsets.apps",
+    r"get deployment,daemonset": "list:deployments.apps list:daemonsets.apps",
+    r"rollout status deployment": "list:deployments.apps watch:deployments.apps",
+    r'rollout status "?daemonset': "list:daemonsets.apps watch:daemonsets.apps",
+}
 
 
 def render_script(
@@ -408,3 +432,61 @@ def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
         path = '{.spec.template.spec.volumes[?(@.name=="host-config-ovn")].hostPath.path}'
         lines += [f"path='{path}'", f'directory=$(pinned k get deployment {CENTRAL} -o "jsonpath=$path")']
     return [clean(line) if not line.startswith(" ") else line for line in lines]
+
+
+def format_member_assignments(steps: Sequence[Step], view: ClusterView) -> Iterator[str]:
+    """Yield the lines that set the variables of :data:`CHECK_FUNCTION`.
+
+    ``known_ips`` has every address that can be a member at some step. ``kept_ips`` has those that are in NODE_IPS at
+    every step.
+    """
+    views = [view, *project_views(steps, view)]
+    if steps:
+        views.append(steps[-1].after(views[-1]))
+    lists = [set(projected.node_ips) for projected in views]
+    known = set(health.all_member_hosts(view)).union(*lists)
+    yield "known_ips='' kept_ips=''"
+    yield from (f'known_ips="$known_ips "{word(address)}' for address in sorted(known))
+    yield from (f'kept_ips="$kept_ips "{word(address)}' for address in sorted(set.intersection(*lists)))
+
+
+def find_permissions(code: str) -> list[str]:
+    """Return the permissions that the kubectl commands in the shell ``code`` need."""
+    code = re.sub(r"(?m)^ *#.*\n", "", code)
+    needed = _ALWAYS.split()
+    for command, permissions in _PERMISSIONS_BY_COMMAND.items():
+        if re.search(rf"\b(?:kubectl|k) {command}\b", code):
+            needed += permissions.split()
+    return [*dict.fromkeys(needed)]
+
+
+def add_precondition(step: Step, view: ClusterView, call: str) -> str:
+    """Return a call that runs ``call`` only if ``step`` is not blocked. ``view`` is the view before the step."""
+    for guard in reversed(_find_guards(step, view)):
+        call = f"{' '.join(map(word, guard))} -- {call}"
+    return call
+
+
+def _find_guards(step: Step, view: ClusterView) -> list[tuple[str, ...]]:
+    guards: list[tuple[str, ...]] = []
+    match step:
+        case steps.RemoveStale():
+            guards.append(("repair_kick", step.node, step.database.value, step.address, *step.down))
+        case steps.RestartPod():
+            guards.append(("repair_restart", step.node, " ".join(step.databases), step.address, *step.following))
+        case steps.DrainNode() | steps.StopMachine():
+            guards.append(("unless", "still_member", step.address))
+        case steps.RemoveChassis():
+            guards.append(("unless", "still_running", step.node))
+        case steps.ForgetNode():
+            guards.append(("unless", "still_running", step.node))
+            guards.append(("unless", "still_member", step.address))
+        case steps.FoundCluster():
+            guards.append(("unless", "running_pods"))
+        case steps.SetOldAside():
+            guards.append(("unless", "running_pods", step.node))
+            if not step.bootstraps and find_allowed_leaders(view, step.address) is not None:
+                guards.append(("unless", "would_found", step.address, step.database.value))
+        case steps.CompareBackup() | steps.RestoreBackup():
+            guards.append(("unless", "no_leader", step.database.value))
+    return guards

@@ -2,11 +2,15 @@
 
 The program is run on several broken clusters. A command that then destroys data or quorum is an error. A command that
 still does not run is reported as ``NOT-REACHED``, which makes the verdict inconclusive.
+
+A ``helm rollback`` is usually in an error handler or in a runbook's section on rollbacks, so no run reaches it. It
+restores an earlier NODE_IPS but not the Raft members, so a procedure that changes the members must not pass with it.
 """
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -14,11 +18,12 @@ from pathlib import Path
 
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.helm_rollbacks import report_helm_rollbacks
 from harness.rehearsal.worker_pool import never
 from harness.runbooks import reader
-from harness.runbooks.execution.script_run import ScriptRun, run_script
+from harness.runbooks.execution.result import ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.formats.exported_plans import is_export
+from harness.runbooks.formats.source_file import find_called_files, is_program
 from harness.runbooks.lint import LintFinding
 from harness.runbooks.lint.rules import NOT_REACHED, WILL_FAIL, build_line_finding
 from harness.runbooks.tracer import find_script_branches
@@ -36,6 +41,16 @@ MAX_CHANGES = 999
 
 Passing any such limit to ``run_script`` also shortens the run's time limit, in case the program loops forever.
 """
+
+_MAX_LINE_LENGTH = 2000
+"""The number of characters of a line that are searched. The limit bounds the time that the pattern can take."""
+_COMMAND_START = r"""(?:^[\s$>@-]*|[;&|({] ?|\b(?:then|else|do|sudo|command:|shell:) |\btrap ['"])"""
+_ROLLBACK = re.compile(rf"{_COMMAND_START}(helm (?:-\S+ (?:[^-\s]\S* )?)*rollback [^;&|#]*(?:ovn|[$<{{])[^;&|#']*)")
+"""A rollback of a release that has "ovn" in its name, or whose name is a variable or a placeholder."""
+_FIX = (
+    "remove helm rollback, which restores the old NODE_IPS but not the Raft members; "
+    "undo the change with ovnswap plan instead"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,3 +210,14 @@ def _report_harm(path: Path, command: ChangingCommand, broken_cluster: BrokenClu
 def _report_unreached(path: Path, command: ChangingCommand, arguments: Sequence[str]) -> LintFinding:
     fix = advise_reaching(path, command, arguments)
     return build_line_finding(NOT_REACHED, *_locate_command(path, command), command.text[:160], fix)
+
+
+def report_helm_rollbacks(path: Path, text: str) -> Iterator[LintFinding]:
+    """Yield a finding for each rollback in the file ``path``, whose content is ``text``, or in a file that it calls."""
+    called = find_called_files(path, text)[1] if path.is_file() and is_program(path.name) else {}
+    for name, content in {"": text, **called}.items():
+        file = os.path.normpath(path.parent / name if name else path)
+        for number, line in enumerate(content.splitlines(), 1):
+            words = " ".join(line[:_MAX_LINE_LENGTH].split())
+            if not words.startswith(("#", "echo ", "printf ")) and (match := _ROLLBACK.search(words)):
+                yield build_line_finding(NOT_REACHED, file, number, match[1].strip()[:160], _FIX)

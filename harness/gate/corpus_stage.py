@@ -16,7 +16,6 @@ from pathlib import Path
 from harness.cluster import Versions
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
-from harness.gate._export_versions import select_export_profiles
 from harness.gate.cluster_matrix import (
     DEFAULT_SPEC,
     FIRST,
@@ -26,6 +25,7 @@ from harness.gate.cluster_matrix import (
     ClusterVariant,
     with_installation_settings,
 )
+from harness.gate.exports import select_export_profiles
 from harness.gate.subject import Subject
 from harness.procedures import mutations
 from harness.procedures.plan import Plan, is_guarded

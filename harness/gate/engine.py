@@ -10,24 +10,22 @@ from functools import partial
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
-from harness.gate._exemptions import PlanExemptions
-from harness.gate._export_versions import list_candidate_profiles, select_export_profiles
-from harness.gate._exposure import find_exposures
-from harness.gate._stage_runner import GateProgressCallback, StageRunner
-from harness.gate._step_locations import add_step_locations, describe_for_python
-from harness.gate.baselines.base_runs import BaseRuns
 from harness.gate.baselines.compare import (
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.first_failure import add_first_failure
+from harness.gate.exemptions import PlanExemptions
+from harness.gate.exports import list_candidate_profiles, select_export_profiles
+from harness.gate.exposure import find_exposures
+from harness.gate.locations import RunbookNames, add_first_failure, add_step_locations, describe_for_python
 from harness.gate.real_replay import replay_failure
 from harness.gate.result import MAX_DETAILED_FAILURES, FailureMode, GateResult
-from harness.gate.runbook_names import RunbookNames
 from harness.gate.settings import GateSettings
+from harness.gate.stage_runner import GateProgressCallback, StageRunner
 from harness.gate.stages import build_plan_stages, partition_clusters, select_applicable_clusters
 from harness.gate.subject import Subject
 from harness.invariants.base import find_violation_time
@@ -38,7 +36,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.waiver import find_waived_steps
 from harness.runbooks import reader
 from harness.runbooks.execution.exports.operators import UnsupportedExport
-from harness.runbooks.execution_method import INTERPRETER_METHOD
+from harness.runbooks.runbook import INTERPRETER_METHOD
 from harness.util.signals import Halted, allow_interruption
 
 _DEFAULT_SETTINGS = GateSettings()

@@ -9,12 +9,12 @@ from dataclasses import replace
 
 from harness import executors
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.recording import Recording
+from harness.cluster.runs.recording import Recording
 from harness.errors import OvnswapError, WaitTimeout
-from harness.gate.first_failure import first_failed_step
+from harness.gate.locations import first_failed_step
 from harness.gate.result import FailureMode
-from harness.invariants._procedure.quorum import WorstMargin
 from harness.invariants.base import find_invariant_id
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.rebind import translate_to_backend

@@ -1,28 +1,28 @@
-"""The gate's result for one procedure, runbook or script, and the rules that determine its verdict."""
+"""The gate's result for one procedure, runbook, script or controller, and the rules that determine its verdict."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
-from harness.cluster.ovs_restart.counting import SwitchRestarts, find_worst_restarts
-from harness.cluster.recording import Recording
-from harness.emulator.helm.charts import Assumption
+from harness.cluster.runs.recording import Recording
+from harness.cluster.switches import SwitchRestarts, find_worst_restarts
+from harness.emulator.helm.upgrade import Assumption
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
-from harness.gate._exemptions import CANNOT_RESUME
-from harness.gate._exposure import ClusterExposure
-from harness.gate._lint_levels import demote_guesses
-from harness.gate._scripts.bash_check import BashCheck
-from harness.gate.cases.other_releases import OtherReleaseRun
-from harness.gate.cases.selection import ALL_CASES, CaseSelection
+from harness.errors import ExitCode
+from harness.gate.bash_check import BashCheck
 from harness.gate.cluster_matrix import ClusterVariant
+from harness.gate.exemptions import CANNOT_RESUME
+from harness.gate.exposure import ClusterExposure
 from harness.gate.gaps import Gap, explain_gaps, list_command_gaps, list_procedure_gaps
-from harness.gate.not_simulated import select_errors
+from harness.gate.lint_findings import demote_guesses, select_errors
+from harness.gate.releases import OtherReleaseRun
+from harness.gate.settings import ALL_CASES, CaseSelection
 from harness.gate.subject import Subject
 from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.skipped_handovers import SkippedHandovers
-from harness.rehearsal.statistics import describe_failure, failure_key
+from harness.rehearsal.statistics import SkippedHandovers, describe_failure, failure_key
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.lint import LintFinding
 from harness.util.phrases import count_noun
@@ -34,6 +34,14 @@ FAULT_STAGES = ("faults", "pairs")
 """The names of the groups of test cases (stages) that inject one fault and two faults per run."""
 MAX_DETAILED_FAILURES = 5
 """The number of failures that reports show in full."""
+
+VERDICTS_BY_EXIT_CODE = {
+    ExitCode.OK: "passed",
+    ExitCode.INCONCLUSIVE: "inconclusive",
+    ExitCode.FAILED: "failed",
+    ExitCode.INTERRUPTED: "interrupted",
+}
+"""The verdict for each exit code, in order of increasing precedence."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -447,3 +455,20 @@ def compute_metrics(runs: Sequence[tuple[str, ClusterVariant, RunSummary]]) -> G
     lowest = min((summary.lowest for _, summary in fault_free), default=0)
     pass_percent = 100.0 * passed / len(effective) if effective else 100.0
     return GateMetrics(stall, at_zero, without_quorum, pass_percent, lowest, limited_stall, restarts, skipped)
+
+
+@dataclass(frozen=True, slots=True)
+class ControllerReport:
+    """The result of testing a controller: its exit code, and the report as text ``lines`` and as JSON ``data``."""
+
+    name: str
+    code: ExitCode
+    lines: tuple[str, ...]
+    data: Mapping[str, object]
+    logs: Mapping[Path, str] = field(default_factory=dict)
+    """The controller's output in each failed run, by the path that the report names. The caller writes these files."""
+
+
+def overall_exit_code(codes: Iterable[ExitCode]) -> ExitCode:
+    """Return the exit code that takes precedence among ``codes``."""
+    return max(codes, key=list(VERDICTS_BY_EXIT_CODE).index)

@@ -15,31 +15,37 @@ from pathlib import Path
 
 from harness.cluster import CENTRAL
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.runs.pod_stops import StopReason
+from harness.cluster.runs.lab_state import StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.nodes.power import describe_overlapping_shutdowns
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
 from harness.emulator.stubs import Stub, describe_stubs, get_stubs, use_stubs
 from harness.errors import BadInput, ExitCode
-from harness.gate._scripts.backups import check_backups
-from harness.gate._scripts.bash_check import BashCheck, describe_bash_check, is_sandbox_required, serialize_bash_check
-from harness.gate._scripts.bash_comparison import HAS_PLACEHOLDERS, check_against_bash
-from harness.gate._scripts.explanation import explain_script_failure
-from harness.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.gate._scripts.node_discovery import check_initial_faults, discover_cluster
-from harness.gate._scripts.summary import summarize_script_run
+from harness.gate.bash_check import BashCheck, describe_bash_check, is_sandbox_required, serialize_bash_check
+from harness.gate.bash_comparison import HAS_PLACEHOLDERS, check_against_bash
 from harness.gate.branches import check_branches
-from harness.gate.not_simulated import can_lint_in_sandbox, drop_harmless_lines, report_unrun_lines
-from harness.gate.predictions import PREDICTING_RULES, downgrade_predictions
-from harness.gate.program_result import VERDICTS
-from harness.gate.recovery_rules import lint_recovery_commands
-from harness.gate.skipped_commands import (
+from harness.gate.lint_findings import (
+    PREDICTING_RULES,
+    can_lint_in_sandbox,
+    downgrade_predictions,
+    drop_harmless_lines,
+    report_unrun_lines,
+)
+from harness.gate.result import VERDICTS_BY_EXIT_CODE
+from harness.gate.script_evaluation import (
     OnlySkippedChanges,
     advise_on_skipped_commands,
+    check_backups,
+    explain_script_failure,
+    find_lowest_tolerance_faults,
     format_skipped_commands,
     has_only_skipped_changes,
+    lint_recovery_commands,
+    measure_script_exposure,
+    summarize_script_run,
 )
+from harness.gate.script_nodes import check_initial_faults, discover_cluster
 from harness.gate.subject import KUBECTL_SECONDS, Subject
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
@@ -50,25 +56,26 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE, coverage_extent
 from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.search.fault_plans import order_in_rounds
-from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.statistics import SkippedHandovers
 from harness.rehearsal.worker_pool import campaign, is_cancelled, never
 from harness.report.json_data import dump
-from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_facts
-from harness.report.rehearsal_parts.stalls import format_run_stalls
-from harness.report.rehearsal_text import event_log_lines, summary_data
+from harness.report.rehearsal.exposure import exposure_data, exposure_facts
+from harness.report.rehearsal.json_data import summary_data
+from harness.report.rehearsal.lab import format_uncopied, serialize_uncopied
+from harness.report.rehearsal.stalls import format_run_stalls
+from harness.report.rehearsal.text import event_log_lines
 from harness.report.switch_text import format_run_restarts, format_switch_facts, serialize_restarts
-from harness.report.uncopied_problems import format_uncopied, serialize_uncopied
 from harness.runbooks import reader
 from harness.runbooks.error_tags import RunbookProblem
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, SERVER_STOP_SECONDS, ScriptRun, run_script
-from harness.runbooks.execution_method import format_execution_method
-from harness.runbooks.formats.program_files import is_program
-from harness.runbooks.formats.source_file import decode, interpreter_command, read_bytes
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
+from harness.runbooks.execution.supervisor import SERVER_STOP_SECONDS
+from harness.runbooks.formats.source_file import decode, interpreter_command, is_program, read_bytes
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.lint import ERROR, LINE_RULES, NO_TIMEOUT, ROOT_CAUSE_RULES, RULES, WARNING, LintFinding, lint
 from harness.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, WILL_FAIL, build_line_finding
 from harness.runbooks.player import READING_SECONDS
-from harness.runbooks.reader import Runbook, RunbookStep
+from harness.runbooks.runbook import Runbook, RunbookStep, format_execution_method
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.runbooks.tracer import find_script_branches
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP
@@ -100,7 +107,6 @@ FAILED_CALL = "failed-call"
 """The fault that makes one call of the script fail."""
 DEFAULT_FAULT_RUNS = 12
 """The default number of runs with a fault. It is small because each run takes seconds."""
-
 
 SCRIPT_REQUEST = PlanRequest(ProcedureName.SCRIPT, "run", "")
 RerunCallback = Callable[[ClusterSpec, int], ScriptRun]
@@ -268,7 +274,7 @@ class ScriptResults:
     def verdict(self) -> str:
         if self.exit_code is ExitCode.OK and len(self.hurt) < self.total:
             return INCOMPLETE
-        return VERDICTS[self.exit_code]
+        return VERDICTS_BY_EXIT_CODE[self.exit_code]
 
     @property
     def exit_code(self) -> ExitCode:
@@ -923,3 +929,19 @@ def find_causing_change(spec: ClusterSpec, ran: ScriptRun, again: RerunCallback)
             break
         blamed = before[-1]
     return blamed
+
+
+def infer_program_lab(subject: Subject, notify: Notify = discard) -> ClusterSpec:
+    """Return the cluster that the user has stated for ``subject``, with the nodes that the program names."""
+    verb = subject.verb if subject.shares_file else ""
+    path, is_size_stated = Path(subject.file), bool(subject.stated_members)
+    return build_script_case(
+        path,
+        subject.base,
+        None,
+        subject.arguments,
+        verb,
+        notify,
+        is_size_stated=is_size_stated,
+        new_nodes=subject.new_nodes,
+    ).spec

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -12,34 +12,27 @@ from math import inf
 from pathlib import Path
 
 from harness.cluster import Versions
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
 from harness.gate import corpus_stage, script_campaign
-from harness.gate._exposure import find_exposures
-from harness.gate._scripts.base_branches import list_unreached_commands
-from harness.gate._scripts.controls import ScriptExemptions
-from harness.gate._scripts.explanation import explain_script_failure
-from harness.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.gate._scripts.program_lab import infer_program_lab
-from harness.gate._scripts.summary import summarize_script_run
-from harness.gate._stage_runner import GateProgressCallback, StageRun, StageRunner
-from harness.gate.baselines.base_runs import BaseRuns
 from harness.gate.baselines.compare import (
     add_baseline_runs,
     compare_steps_by_cluster,
     make_baseline_runner,
     merge_step_changes,
 )
+from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.baselines.script import ProgramBaseline, RunbookBaseline
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
-from harness.gate.cases.fault_order import Priority, describe_script_sites, order_faults
-from harness.gate.cases.hazards import explain_untested_hazards, list_observed_hazards
-from harness.gate.cluster_matrix import ClusterVariant
+from harness.gate.cluster_matrix import ClusterVariant, explain_untested_hazards, list_observed_hazards
 from harness.gate.engine import name_ovs_bugs, replay_on_real_servers
-from harness.gate.not_simulated import drop_executed_lines
+from harness.gate.exposure import find_exposures
+from harness.gate.fault_order import Priority, describe_script_sites, order_faults
+from harness.gate.lint_findings import drop_executed_lines
 from harness.gate.result import FAILED, FailureMode, GateResult
 from harness.gate.script_campaign import (
     FAULTS,
@@ -47,9 +40,18 @@ from harness.gate.script_campaign import (
     Script,
     check_missing_timeout,
     find_causing_change,
+    infer_program_lab,
     lint_script_run,
 )
+from harness.gate.script_evaluation import (
+    explain_script_failure,
+    find_lowest_tolerance_faults,
+    measure_script_exposure,
+    summarize_script_run,
+)
+from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.settings import GateSettings
+from harness.gate.stage_runner import GateProgressCallback, StageRun, StageRunner
 from harness.gate.stages import (
     SEEDS_PER_CLUSTER,
     GateStage,
@@ -63,10 +65,10 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.search.fault_plans import AllPairs
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import campaign
-from harness.runbooks.execution.script_recording import build_recording
-from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun
-from harness.runbooks.execution_method import format_execution_method
+from harness.runbooks.execution.result import INTERPRETED, ScriptRun, build_recording
+from harness.runbooks.lint.rules import NOT_REACHED
 from harness.runbooks.player import READING_SECONDS
+from harness.runbooks.runbook import format_execution_method
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
@@ -536,3 +538,38 @@ class _ScriptRunner:
         summary = replace(failure.shortest_run, explanation=explain_script_failure(result))
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)
         return replace(failure, shortest_run=summary, line=change.line, file=change.file, simulated_recording=recording)
+
+
+def list_unreached_commands(
+    baseline: Subject, case: Case, should_stop: Callable[[], bool], *, execution_method: str
+) -> tuple[str, ...]:
+    """Return the text of each destructive command that ``baseline`` does not run, and of the calls that lead to it.
+
+    ``case`` is the procedure's first fault-free case, and ``execution_method`` is the method it requires. The text of
+    the base is not enough, because a pull request may move a command that used to run into a branch that never does.
+    """
+    if baseline.is_plan:
+        return ()
+    path, case, spec = Path(baseline.file), baseline.to_own_cluster(case), None
+    try:
+        with use_stubs(baseline.stubs):
+            if baseline.procedure == ProcedureName.SCRIPT:
+                script = Script(path, baseline.arguments, baseline.data, execution_method)
+                spec = replace(infer_program_lab(baseline), versions=case.spec.versions)
+            else:
+                script = Script.from_procedure(path, baseline.data, baseline.verb)
+            run = script.run(replace(case, spec=spec or case.spec), should_stop)
+            report = check_branches(
+                path,
+                baseline.data,
+                script.arguments,
+                [run],
+                spec,
+                should_stop,
+                execution_method=script.execution_method,
+            )
+    except BadInput:
+        return ()
+    if should_stop():  # An interrupted run leaves commands unreached that the base does run.
+        return ()
+    return tuple(finding.seen for finding in (*report.findings, *report.calls) if finding.rule == NOT_REACHED)

@@ -16,11 +16,10 @@ from harness.cluster import Versions
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, OvnswapError, WaitTimeout
-from harness.gate.cases.fault_order import Priority, describe_plan_sites, order_faults
-from harness.gate.cases.hazards import list_new_node_hazards
-from harness.gate.cases.selection import ALL_CASES, CaseSelection
-from harness.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant
+from harness.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant, list_new_node_hazards
 from harness.gate.corpus_stage import generate_corpus_cases, known_scenarios
+from harness.gate.fault_order import Priority, describe_plan_sites, order_faults
+from harness.gate.settings import ALL_CASES, CaseSelection
 from harness.gate.subject import Subject
 from harness.procedures.steps import Kick, Remove
 from harness.rehearsal.case import Case

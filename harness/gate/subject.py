@@ -15,7 +15,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.stubs import Stub, get_stubs, use_stubs
 from harness.errors import BadInput
-from harness.gate.baselines.cluster_change import ClusterChange
+from harness.gate.baselines.case_mapping import ClusterChange
 from harness.gate.cluster_matrix import (
     DEFAULT_SPEC,
     FIRST_LEADS,
@@ -27,9 +27,9 @@ from harness.gate.cluster_matrix import (
     node_role,
     with_installation_settings,
 )
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
-from harness.procedures.planning.step_checks import find_permanent_refusals
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.planning.validation import find_permanent_refusals
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.rehearsal import rebind
 from harness.rehearsal.case import Case
@@ -40,8 +40,8 @@ from harness.runbooks.formats.exported_plans import is_export
 from harness.runbooks.formats.source_file import decode
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.lint import LintFinding
-from harness.runbooks.reader import Runbook, RunbookStep
-from harness.runbooks.stated_size import apply_stated_size
+from harness.runbooks.runbook import Runbook, RunbookStep
+from harness.runbooks.stated_nodes import apply_stated_size
 
 BUILT_IN_NAME = re.compile(r"(guarded|documented)(?::(remove|add|replace))?")
 OPERATIONS_BY_PROCEDURE = {"guarded": ("remove", "add", "replace"), "documented": ("remove", "add", "replace")}
@@ -480,3 +480,11 @@ def default_target_node(verb: str, view: ClusterView) -> str:
     if verb != PlanVerb.ADD:
         return labelled[-1].name
     return next(node.name for node in view.nodes if node not in labelled)
+
+
+class UnusableBaseline(BadInput):
+    """The baseline cannot run any of the cases of the procedure under test."""
+
+    @classmethod
+    def because(cls, baseline: Subject, why: str) -> UnusableBaseline:
+        return cls(f"cannot compare with {baseline.label}", why=why, todo="use another --against")

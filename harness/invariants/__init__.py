@@ -7,17 +7,20 @@ Start with ``base.py``, which lists the events that a property can observe, then
 ``docs/reference/properties.md`` has the table of all properties.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable
 
-from harness.invariants._procedure.deletions import FilesAfterRemoval
-from harness.invariants._procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
-from harness.invariants._procedure.quorum import QuorumMargin
 from harness.invariants.actions import Ending, OperatorAction
-from harness.invariants.base import Damage, EndState, Grade, Invariant, Violation
+from harness.invariants.base import Damage, EndState, Grade, Invariant, Reason, Violation, find_violation
 from harness.invariants.liveness import LIVENESS_PROPERTIES, Converged, MembershipChangesFinish
 from harness.invariants.monitor import Monitor
 from harness.invariants.procedure import PROCEDURE_PROPERTIES
-from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite, OneClusterId
+from harness.invariants.procedure.deletions import FilesAfterRemoval
+from harness.invariants.procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
+from harness.invariants.procedure.quorum import QuorumMargin
+from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite
+from harness.invariants.raft_membership import OneClusterId
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import VALIDITY_PROPERTIES
 
@@ -32,6 +35,8 @@ END_STATE: tuple[type[Invariant], ...] = (
 
 SAFETY: tuple[type[Invariant], ...] = (OneClusterId, NoLostWrite)
 """The properties that even an incomplete run must satisfy, and that can be checked from the end state alone."""
+
+_DAMAGE_BY_ID = {invariant.id: invariant.damage for invariant in CATALOGUE}
 
 
 def violations(end: EndState, properties: Iterable[type[Invariant]] = END_STATE) -> list[Violation]:
@@ -61,3 +66,13 @@ __all__ = [
     "Violation",
     "violations",
 ]
+
+
+def rate_damage(reason: Reason) -> Damage:
+    """Return the damage that the property declares whose violation ``reason`` reports."""
+    violation = find_violation(reason)
+    if violation is None:
+        return Damage.RISK
+    if violation.damage is not None:
+        return violation.damage
+    return _DAMAGE_BY_ID.get(violation.invariant, Damage.RISK)

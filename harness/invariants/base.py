@@ -2,7 +2,7 @@
 
 A property overrides the ``on_...`` methods for the events that it needs, and calls :meth:`Invariant.report_violation`
 to report a violation. It can observe the records that Raft servers write (in order, from
-:mod:`harness.invariants.ghost_state`), the views and mutations during a procedure, and the end state.
+:mod:`harness.invariants.raft_history`), the views and mutations during a procedure, and the end state.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, ClassVar
 
 from harness.cluster import ClusterView, Database, NodeFiles
 from harness.cluster.client_history import History
-from harness.cluster.client_ports.probes import PortProbe
+from harness.cluster.client_port_probes import PortProbe
+from harness.cluster.problems import HealthProblem, Symptom
 from harness.cluster.runs.quorum import QuorumSample
-from harness.cluster.runs.symptom import HealthProblem, Symptom
 
 if TYPE_CHECKING:
     from harness.invariants.actions import Ending, OperatorAction
-    from harness.invariants.ghost_state import ServerHistory
+    from harness.invariants.raft_history import ServerHistory
     from harness.invariants.run_context import RunContext
 
 

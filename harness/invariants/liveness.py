@@ -1,19 +1,24 @@
-"""Liveness properties: conditions that must eventually hold."""
+"""Liveness properties: conditions that must eventually hold.
+
+They include that clients can write, and that Kube-OVN's other workloads still use the databases after a procedure.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
-from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Workload, health
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.client_ports.probes import PortProbe
-from harness.cluster.client_ports.problems import find_port_problems, list_serving_members
-from harness.cluster.failure_templates import LOG_LAG, NO_WRITES_PERIOD
-from harness.cluster.runs.symptom import NO_LEADER, QUOTED_ERROR, Symptom
+from harness.cluster.client_lists import find_unserved_list
+from harness.cluster.client_port_probes import PortProbe
+from harness.cluster.client_ports import find_port_problems, list_serving_members
+from harness.cluster.problems import LOG_LAG, NO_LEADER, NO_WRITES_PERIOD, QUOTED_ERROR, WRITE_STALL, Symptom
 from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Invariant, Violation, ViolationKind
-from harness.invariants.workloads import WorkloadsServe
+from harness.invariants.procedure.quorum import WorstMargin
+from harness.util.durations import format_clock
 
 MAX_STALL_SECONDS = 18.0
 """The default limit on a write stall without a fault. It allows for one election and the client's retries."""
@@ -29,7 +34,7 @@ class Converged(Invariant):
     """Checks that the cluster recovers after the last fault ends (:attr:`RunContext.disturbed`).
 
     The run must not end in a write stall that has lasted :data:`WRITE_RECOVERY_SECONDS` since the last fault. Callers
-    keep the client running until a write has arrived (:func:`harness.runner.final_write.await_service`).
+    keep the client running until a write has arrived (:func:`harness.runner.evaluation.await_service`).
     """
 
     id = "L1"
@@ -181,5 +186,92 @@ def _pending_changes(status: MemberStatus) -> Iterator[tuple[str, str, str]]:
         yield f"removing {server.address}", "removing", host_of(server.address)
 
 
+class WorkloadsServe(Invariant):
+    """Checks the clients of ovn-central. The test client cannot stand in for them, because it needs no pod."""
+
+    id = "L4"
+    statement = (
+        "Each Kube-OVN workload that used the databases before the run still exists, has a Ready pod, and lists the "
+        "members that it needs."
+    )
+    source = "ovnswap's own requirement"
+    grade = Grade.ORDER
+
+    def at_end(self, end: EndState) -> Iterable[Violation]:
+        if end.before is None:
+            return
+        unready = list_unready_workloads(end.before, end.view)
+        for original in _list_clients(end.before, end.view):
+            workload = end.view.workload(original.name)
+            if workload is None:
+                problem = "was deleted"
+            elif workload.replicas == 0:
+                problem = "was left without pods" if workload.kind == "DaemonSet" else "was left at 0 replicas"
+            elif workload in unready:
+                problem = "has no Ready pod"
+            elif find_unserved_list(end.view, workload) and not find_unserved_list(end.before, original):
+                problem = "cannot reach the members that it needs, because its OVN_DB_IPS lacks them"
+            else:
+                continue
+            text = f"{original.ref} {problem}"
+            yield Violation(self.id, text, symptom=Symptom(text))
+
+
 LIVENESS_PROPERTIES: tuple[type[Invariant], ...] = (Converged, Terminates, MembershipChangesFinish, WorkloadsServe)
 """The properties L1 to L4, which must hold once all faults have ended."""
+
+
+def list_unready_workloads(before: ClusterView, view: ClusterView) -> list[Workload]:
+    """Return the clients that had a Ready pod in ``before``, and that should have one in ``view`` but do not."""
+    current = (view.workload(original.name) for original in _list_clients(before, view) if original.ready)
+    return [
+        workload
+        for workload in current
+        if workload is not None
+        and workload.replicas
+        and not workload.ready
+        and not _has_lost_nodes(workload, view, view)
+    ]
+
+
+def _list_clients(before: ClusterView, view: ClusterView) -> Iterator[Workload]:
+    """Yield the clients that were meant to run in ``before``."""
+    for workload in before.workloads:
+        # A DaemonSet for some of the nodes, such as ovs-ovn-dpdk, ends with them.
+        has_left_with_nodes = workload.kind == "DaemonSet" and _has_lost_nodes(workload, before, view)
+        if workload.name != CENTRAL and workload.replicas and not has_left_with_nodes:
+            yield workload
+
+
+def _has_lost_nodes(workload: Workload, placement: ClusterView, view: ClusterView) -> bool:
+    """Return whether all nodes that have the workload's pods in ``placement`` are down or deleted in ``view``."""
+    names = {pod.node for pod in placement.pods_of(workload.app) if pod.node is not None}
+    return bool(names) and not any(node.ready and node.name in names for node in view.nodes)
+
+
+class WriteOutage(NamedTuple):
+    """A period without a fault in which ``database`` acknowledged no writes, and which the caller has not accepted.
+
+    It exceeded ``limit`` seconds, or the database lost quorum at the time ``lost_quorum_at``.
+    """
+
+    database: Database
+    start: float
+    seconds: float
+    limit: float
+    lost_quorum_at: float | None
+
+    @property
+    def at(self) -> float:
+        """The time of the quorum loss, or else the start of the stall."""
+        return self.start if self.lost_quorum_at is None else self.lost_quorum_at
+
+    @property
+    def violation(self) -> Violation:
+        if self.lost_quorum_at is not None:
+            text = f"{self.database} lost quorum at {format_clock(self.lost_quorum_at)}"
+            text += f", and acknowledged no writes for {self.seconds:.0f} s"
+            return Violation(WorstMargin.id, text, self.database, symptom=Symptom("quorum lost"))
+        text = f"{self.database} acknowledged no writes for {self.seconds:.0f} s without a fault"
+        text += f" (limit: {self.limit:g} s)"
+        return Violation(Terminates.id, text, self.database, symptom=WRITE_STALL)

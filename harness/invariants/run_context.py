@@ -8,10 +8,9 @@ from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles, health
 from harness.cluster.database_copy import find_stopped_cluster
-from harness.cluster.event_tags import Event
-from harness.invariants.fault_history import FAULT_GRACE_SECONDS, FaultHistory
-from harness.invariants.ghost_state import RaftHistory
-from harness.invariants.outages import OutageLog
+from harness.cluster.runs.events import Event
+from harness.invariants.outages import FAULT_GRACE_SECONDS, FaultHistory, OutageLog
+from harness.invariants.raft_history import RaftHistory
 
 REACTION_SECONDS = 15.0
 """The time that a script or an operator needs to notice a failed member, in seconds on the executor's clock.

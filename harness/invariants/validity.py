@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from harness.invariants.base import EndState, Grade, Invariant
-from harness.invariants.ghost_state import ServerHistory
+from harness.invariants.raft_history import ServerHistory
 
 CHECK_CLUSTER_ERRORS = (
     (r"term \d+ has two different leaders", "S1"),

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 
-from harness.report.wrapping import wrap_text
+from harness.report.layout import wrap_text
 
 _INDENT = "  "
 _ITEM_START = re.compile(r"(?m)^(- |\d\. )")

@@ -2,17 +2,32 @@
 
 The search is breadth-first over :class:`harness.model_checker.model.MembershipModel`.
 ``docs/explanation/model-checker.md`` describes its coverage.
+
+A counterexample is described as actions that an operator can read. Servers are named s1, s2 and so on.
 """
 
 from __future__ import annotations
 
 import time
 from array import array
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from hashlib import blake2b
+from itertools import combinations, product
 
-from harness.model_checker.counterexample import CounterexampleAction, describe_steps
-from harness.model_checker.model import SAFETY, Bounds, MembershipModel, ModelTransition, Property, Rules, State
+from harness.model_checker.model import (
+    FIRST_LOG,
+    SAFETY,
+    Bounds,
+    MembershipModel,
+    ModelTransition,
+    Move,
+    MoveKind,
+    Property,
+    Rules,
+    State,
+    majority,
+)
 from harness.util.state_search import Explorer
 
 OVSDB = Rules()
@@ -21,6 +36,133 @@ GATED = Rules(own_term_gate=True)
 """OVSDB's rules, with an operator who starts no change until the leader has committed an entry in its own term."""
 
 DEFAULT_BOUNDS = Bounds()
+
+
+@dataclass(frozen=True, slots=True)
+class CounterexampleAction:
+    """One action in a counterexample.
+
+    Attributes:
+        members: The configuration that the server uses to count a majority. For a change, this is the new one.
+        servers: The participants: the voters, the receiver of entries, the servers added or removed, or the servers
+            that have the committed entry.
+        length: The resulting length of the relevant log, excluding the snapshot.
+    """
+
+    kind: MoveKind
+    server: int
+    term: int
+    members: tuple[int, ...]
+    servers: tuple[int, ...] = ()
+    length: int = 0
+
+    def matches(self, move: Move) -> bool:
+        """Return whether the model's ``move`` corresponds to this action."""
+        if (move.kind, move.server) != (self.kind, self.server):
+            return False
+        if self.kind is MoveKind.HAND:
+            return (move.other, move.number - 1) == (self.servers[0], self.length)
+        if self.kind is MoveKind.CHANGE:
+            return servers_in_mask(move.members) == self.members
+        if self.kind in (MoveKind.ELECT, MoveKind.RIVAL):
+            return servers_in_mask(move.members) == self.members and {*self.servers} <= {*servers_in_mask(move.mask)}
+        return self.kind is not MoveKind.COMMIT or move.number - 1 == self.length
+
+    @property
+    def text(self) -> str:
+        actor, others = server_name(self.server), server_names(self.servers)
+        if self.kind is MoveKind.ELECT:
+            return (
+                f"{actor} is elected leader of term {self.term} by {others} "
+                f"(its configuration: {server_names(self.members)})"
+            )
+        if self.kind is MoveKind.RIVAL:
+            return (
+                f"{actor} is also elected leader of term {self.term} by {others} (its configuration: "
+                f"{server_names(self.members)})"
+            )
+        if self.kind is MoveKind.WRITE:
+            return f"{actor} appends a client write as entry {self.length}"
+        if self.kind is MoveKind.CHANGE:
+            verbs = [f"{'add' if s in self.members else 'remove'} {server_name(s)}" for s in self.servers]
+            return (
+                f"{actor} starts to {' and '.join(verbs)}: entry {self.length}, "
+                f"configuration {server_names(self.members)}"
+            )
+        if self.kind is MoveKind.HAND:
+            return f"{actor} replicates its log to {others}, up to entry {self.length}"
+        if self.kind is MoveKind.COMMIT:
+            return (
+                f"{actor} commits up to entry {self.length}, which is stored on {others} (configuration: "
+                f"{server_names(self.members)})"
+            )
+        if self.kind is MoveKind.LOSE:
+            return (
+                f"{actor} loses power before its last entry is on disk, and restarts with a log of length {self.length}"
+            )
+        return f"{actor} fails permanently"
+
+
+def server_name(server: int) -> str:
+    return f"s{server + 1}"
+
+
+def server_names(servers: Sequence[int]) -> str:
+    return " ".join(server_name(server) for server in servers)
+
+
+def describe_steps(model: MembershipModel, steps: list[ModelTransition]) -> tuple[CounterexampleAction, ...]:
+    """Convert the model's transitions ``steps`` to actions that an operator can read.
+
+    The model records only which servers could have voted in an election, so specific voters are chosen here. If a term
+    has two leaders, they get disjoint sets of voters, because a server votes once per term.
+    """
+    state, election = model.initial_state(), -1
+    actions: list[CounterexampleAction] = []
+    for position, step in enumerate(steps):
+        if step.move.kind is MoveKind.RIVAL:
+            pairs = product(_minimal_majorities(steps[election].move), _minimal_majorities(step.move))
+            first, second = next((a, b) for a, b in pairs if not any(server in b for server in a))
+            actions[election] = _election_action(steps[election].move, first)
+            actions.append(_election_action(step.move, second))
+        elif step.move.kind is MoveKind.ELECT:
+            election = position
+            actions.append(_election_action(step.move, next(_minimal_majorities(step.move))))
+        else:
+            actions.append(_to_action(model, state, step))
+        state = step.state
+    return tuple(actions)
+
+
+def _election_action(move: Move, voters: tuple[int, ...]) -> CounterexampleAction:
+    return CounterexampleAction(move.kind, move.server, move.number, servers_in_mask(move.members), voters)
+
+
+def _minimal_majorities(move: Move) -> Iterator[tuple[int, ...]]:
+    """Yield each smallest set of voters that can win the election ``move``. Every set includes the candidate."""
+    others = [server for server in servers_in_mask(move.mask) if server != move.server]
+    for chosen in combinations(others, majority(move.members) - 1):
+        yield move.server, *chosen
+
+
+def _to_action(model: MembershipModel, state: State, step: ModelTransition) -> CounterexampleAction:
+    move, logs = step.move, model.logs
+    log = step.state[FIRST_LOG + move.server]
+    term, length, members = logs.terms[log][-1], len(logs.path[log]) - 1, logs.configurations[log][-1]
+    servers: tuple[int, ...] = ()
+    if move.kind is MoveKind.CHANGE:
+        servers = servers_in_mask(move.members ^ move.mask)
+    elif move.kind is MoveKind.HAND:
+        servers, length = (move.other,), move.number - 1
+    elif move.kind is MoveKind.COMMIT:
+        members, length = move.members, move.number - 1
+        counted = servers_in_mask(members | model.joinable_servers_mask(state[FIRST_LOG + move.server]))
+        servers = tuple(s for s in counted if logs.common_prefix_length(state[FIRST_LOG + s], log) >= move.number)
+    return CounterexampleAction(move.kind, move.server, term, servers_in_mask(members), servers, length)
+
+
+def servers_in_mask(mask: int) -> tuple[int, ...]:
+    return tuple(server for server in range(mask.bit_length()) if mask >> server & 1)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,12 @@
-"""Run a plan on a real cluster: check permissions, take the lock, build the plan and request confirmation."""
+"""Run a plan on a real cluster: check permissions, take the lock, build the plan and request confirmation.
+
+If ovnswap runs in a pod, it refuses to remove the node of that pod.
+"""
 
 from __future__ import annotations
 
+import os
+import socket
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
@@ -16,26 +21,23 @@ from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, STOPPED
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
-from harness.operations._logs.evidence import add_evidence
-from harness.operations._run_effect import EffectRecorder
-from harness.operations.backups.port_checks import add_port_preview
-from harness.operations.backups.rebuild_progress import ProgressRecorder, add_initial_progress
-from harness.operations.backups.restore_difference import with_comparison
+from harness.operations.backups.restore_checks import with_comparison
 from harness.operations.callbacks import Callbacks, Proposal, ignore
 from harness.operations.capabilities import check_capabilities, helper_nodes, helper_pods, stops_central
 from harness.operations.connection import ClusterRef
-from harness.operations.custom.cleanup import Cleanup
 from harness.operations.custom.local_commands import allow_commands
-from harness.operations.custom.step_records import StepRecorder, with_pending_steps
+from harness.operations.custom.own_steps import Cleanup, StepRecorder, with_pending_steps
 from harness.operations.execution import RunJournal, RunTarget, create_run_record, run
-from harness.operations.own_node import check_own_node, find_own_node
+from harness.operations.inspection import add_evidence
 from harness.operations.replan import replan, require_rehearsal
+from harness.operations.run_progress import EffectRecorder, ProgressRecorder, add_initial_progress
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl, stop_gracefully_on_signals
-from harness.procedures.custom.pending_steps import StepsNotRun
+from harness.operations.verify.ports import add_port_preview
+from harness.procedures.custom.own_steps import StepsNotRun
 from harness.procedures.diagnosis import blocking_findings, plan_checks
 from harness.procedures.diagnosis.conditions import access
-from harness.procedures.notes.stopped_monitor import describe_stopped_monitor
+from harness.procedures.notes import describe_stopped_monitor
 from harness.procedures.plan import Plan
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.planning.validation import check_reserved_label
@@ -78,6 +80,9 @@ _MAX_VIEW_SECONDS = 60.0
 _SAVE_ATTEMPTS = 3
 
 REQUIRED_ROLES = ("observe", "operate", "clean")
+
+NODE_NAME_VARIABLE = "OVNSWAP_NODE_NAME"
+"""The environment variable that a pod sets to its ``spec.nodeName`` through the downward API."""
 
 
 class DryRunFinished(Exception):
@@ -510,3 +515,22 @@ def dry_run_patches(executor: KubernetesExecutor, plan: Plan) -> list[Check]:
             else:
                 checks.append(Check(f"STEP {number}", OK, f"{step.title}: accepted by the API server (dry run)"))
     return checks
+
+
+def find_own_node(*, in_cluster: bool) -> str:
+    """Return the name of the node on which this pod runs, or "" if ovnswap does not run in a pod.
+
+    Without :data:`NODE_NAME_VARIABLE`, a pod that uses its service account (``in_cluster``) falls back to its host
+    name. On the host network, that is usually the node's name, which the kubelet converts to lowercase.
+    """
+    return os.environ.get(NODE_NAME_VARIABLE) or (socket.gethostname().lower() if in_cluster else "")
+
+
+def check_own_node(plan: Plan, own_node: str) -> None:
+    """Raise :class:`Refused` if ``plan`` removes or replaces ``own_node``."""
+    if plan.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and plan.old is not None and plan.old.node == own_node:
+        raise Refused(
+            f"this pod runs on {own_node}, which the plan removes",
+            why="draining or deleting that node would kill the run, and could destroy its backups",
+            todo=f"exclude {own_node} with node affinity, then create the pod again",
+        )

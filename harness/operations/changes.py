@@ -8,42 +8,46 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import StrEnum
 from pathlib import Path
 
 from harness.cluster import ClusterView, health
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
-from harness.cluster.client_ports.problems import find_port_problems
+from harness.cluster.client_ports import find_port_problems
 from harness.cluster.database_copy import with_backups
+from harness.cluster.preflight import REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import ABORTED, DONE, RunRecord, current_user, unfinished, utc_now
-from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
+from harness.errors import BadInput, ExitCode, NothingToDo, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
 from harness.executor import Executor
-from harness.operations._deleted_nodes import find_deleted_new_node, find_deleted_old_node
-from harness.operations._unfinished_runs import resume_advice, update_record
 from harness.operations.apply import SETTLE_TIMEOUT, DryRunFinished, LockedCluster, lock_cluster
-from harness.operations.backups.rebuild_progress import REBUILD_VERBS
 from harness.operations.callbacks import Callbacks
 from harness.operations.connection import ClusterRef
-from harness.operations.custom.cleanup import Cleanup
-from harness.operations.custom.step_records import explain_pending_steps, find_author
+from harness.operations.custom.own_steps import Cleanup, explain_pending_steps, find_author
 from harness.operations.history import (
     RunClosed,
     describe_run,
     find_run_to_resume,
     last_unfinished_run,
-    read_run_record,
     rollback_request,
     with_recorded_address,
 )
-from harness.operations.result import ChangeResult, ResultKind
+from harness.operations.journals import read_run_record
+from harness.operations.run_progress import REBUILD_VERBS
 from harness.operations.settings import RunSettings
-from harness.procedures.custom.pending_steps import PendingSteps
-from harness.procedures.notes.installer import describe_finished_run
+from harness.operations.unfinished_runs import (
+    find_deleted_new_node,
+    find_deleted_old_node,
+    resume_advice,
+    update_record,
+)
+from harness.procedures.custom.own_steps import PendingSteps
+from harness.procedures.custom.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
+from harness.procedures.notes import describe_finished_run
 from harness.procedures.plan import Plan, is_python_procedure
-from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure, infer_verb
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps.client_ports import probe_until_open
+from harness.procedures.rules.client_ports import probe_until_open
 from harness.report.run_outcome import RunOutcome
 from harness.runner.runner import procedure_option
 from harness.util.quoting import word
@@ -51,6 +55,38 @@ from harness.util.quoting import word
 AT_SAFE_POINT = "the cluster is at a safe point"
 VERBS = ("remove", "add", "replace", "readdress", "repair", "restore", "recover")
 _DEFAULT_SETTINGS = RunSettings()
+
+
+class ResultKind(StrEnum):
+    """The ways in which an operation can return."""
+
+    PLAN_RAN = "plan-ran"
+    """A plan was passed to the runner. Its outcome shows whether it finished, stopped, failed or was refused."""
+    DRY_RUN = "dry-run"
+    NOTHING_TO_DO = "nothing-to-do"
+    """The recorded run had no work left, and is now recorded as done."""
+    SAFE_POINT = "safe-point"
+    """An abort left the change incomplete, but in a state in which the cluster can safely stay."""
+    STOP_REQUESTED = "stop-requested"
+    """Another run holds the lock and was asked to stop. It may still be running."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeResult:
+    """The result of an operation. Check :attr:`exit_code`, because a plan that fails does not raise an exception."""
+
+    kind: ResultKind
+    outcome: RunOutcome | None = None
+    """The steps, error, end state and journal of the last plan that ran, if any."""
+    checks: tuple[Check, ...] = ()
+    """The checks of a dry run."""
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """The exit code of the corresponding command."""
+        if self.kind is ResultKind.PLAN_RAN and self.outcome is not None:
+            return self.outcome.exit_code
+        return ExitCode.REFUSED if any(check.verdict == REFUSED for check in self.checks) else ExitCode.OK
 
 
 def apply_change(

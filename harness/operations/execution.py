@@ -10,22 +10,21 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
 from harness.cluster.client_history import Client
-from harness.cluster.reversible import MEMBERSHIP_VERBS
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS
 from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
 from harness.executor import Capability, LabExecutor
-from harness.operations._returned_nodes import select_ready_nodes
+from harness.operations.journals import AuditTrail
 from harness.operations.settings import RunSettings
 from harness.operations.stop_control import RunControl
+from harness.operations.unfinished_runs import select_ready_nodes
 from harness.procedures.plan import Plan
 from harness.procedures.request import record_fields_for_plan
 from harness.report.run_live import Reporter
 from harness.report.run_outcome import RunOutcome
 from harness.runner import Pace, Progress
-from harness.runner.audit import AuditTrail
 from harness.runner.end_check import check_end_state, wait_until_settled
-from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit
-from harness.runner.final_write import await_service
+from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit, await_service
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor

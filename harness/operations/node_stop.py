@@ -1,21 +1,35 @@
-"""Check and prepare the stop of nodes on a real cluster. This adds the lock and the run history to the checks."""
+"""Check and prepare the stop of nodes on a real cluster. This adds the lock and the run history to the checks.
+
+Whether a machine may have the only copy of a database is determined without creating a pod.
+
+Since Kube-OVN 1.13, no pod on a worker mounts the database directory. But ovs-ovn mounts the host directory in which
+ovn-central writes its logs, and nothing in Kube-OVN deletes them before it is uninstalled.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
-from typing import TYPE_CHECKING
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, NamedTuple
 
-from harness.cluster import CENTRAL, ClusterView, kube_objects
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, kube_objects
 from harness.cluster.addresses import split_list
-from harness.cluster.logs.acceptance import Acceptance
-from harness.cluster.preflight import OK, REFUSED, Check
-from harness.errors import Locked
+from harness.cluster.file_states import DeletionEvidence
+from harness.cluster.nb_ports import NO_MATCH, match_ports
+from harness.cluster.preflight import OK, REFUSED, Acceptance, Check
+from harness.errors import Locked, OvnswapError
 from harness.operations import connection
-from harness.operations._deletion_evidence import DeletionEvidenceReader
-from harness.operations._logs.evidence import add_evidence
-from harness.operations.history import unfinished_change
+from harness.operations.incomplete_change import unfinished_change
+from harness.operations.inspection import add_evidence
+from harness.operations.verify.ports import (
+    INTERFACE_OWNERS,
+    confirm_missing,
+    describe_empty_nb,
+    describe_missing,
+    is_expected_to_serve,
+)
+from harness.procedures.steps.ports import PortClient, describe_denial, read_owners
 from harness.procedures.stop.checks import (
     NO_MEMBER,
     check_deletion,
@@ -34,6 +48,10 @@ if TYPE_CHECKING:
 
 LOCK = "LOCK"
 _OVERLAP = "two members could go down at the same time"
+
+_SERVER_LOGS = tuple(f"ovsdb-server-{database}.log" for database in DATABASES)
+_NODE_LOG = "ovn-controller.log"
+"""The log that every node has. A listing without it shows another directory, or one that was cleared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +121,7 @@ def prepare_cluster_stop(executor: KubernetesExecutor, request: StopRequest, hol
     The checks are repeated under the lock, because another caller may have stopped a node since the first check. The
     executor releases the lock when it is closed, unless every check has passed.
     """
-    from harness.executors.kube.reservation import StopReservation
+    from harness.executors.kube.lease import StopReservation
 
     if not _are_unrelated(executor, request.names):  # Other nodes of a fleet need no permission to change anything.
         executor.require("observe", "operate")
@@ -149,3 +167,72 @@ def _check_lock(executor: KubernetesExecutor, view: ClusterView, members: tuple[
     if (change := unfinished_change(executor, view)) is not None:
         return Check(LOCK, REFUSED, f"a change is in progress or unfinished: {change.seen}", _OVERLAP, change.command)
     return Check(LOCK, OK, "no change is in progress, and no other node is about to stop")
+
+
+class _Comparison(NamedTuple):
+    """The descriptions of the missing ports and of the denied lists, or "", and whether nb has this cluster's ports."""
+
+    missing: str
+    denial: str
+    serves_cluster: bool
+
+
+class DeletionEvidenceReader:
+    """A reader of the evidence for several machines, which checks nb only once. nb must have a leader."""
+
+    def __init__(self, executor: KubernetesExecutor, view: ClusterView) -> None:
+        self._executor = executor
+        self._view = view
+
+    def read(self, node: Node, *, is_former_member: bool = False) -> DeletionEvidence:
+        """Return the evidence for ``node``. The logs of a known former member are not needed."""
+        has_server_logs = is_former_member or self._find_server_logs(node)
+        try:
+            if has_server_logs is False:  # The logs may have been lost in a reboot, so nb must not contradict them.
+                return DeletionEvidence(has_server_logs, self._empty_nb)
+            if is_former_member:
+                problem = self._empty_nb or self._comparison.missing
+                return DeletionEvidence(has_server_logs, problem, "" if problem else self._comparison.denial)
+            if has_server_logs is None:
+                return DeletionEvidence(has_server_logs, self._find_port_mismatch())
+        except OvnswapError as error:
+            return DeletionEvidence(has_server_logs, f"ports NOT CHECKED: {error.seen}")
+        return DeletionEvidence(has_server_logs, nb_problem="")
+
+    def _find_server_logs(self, node: Node) -> bool | None:
+        names = self._executor.list_logs(node.name) if node.ready else None
+        if names is None:
+            return None
+        if any(name.startswith(_SERVER_LOGS) for name in names):
+            return True
+        return False if _NODE_LOG in names else None
+
+    def _find_port_mismatch(self) -> str:
+        """Return a problem unless nb has the ports of all nodes and pods. Without logs, that is the only evidence."""
+        comparison = self._comparison
+        if comparison.missing:
+            return comparison.missing
+        if comparison.denial:  # A port that is missing for an unlisted owner would go unnoticed.
+            return f"ports NOT CHECKED: {comparison.denial}"
+        return "" if comparison.serves_cluster else f"ports NOT CHECKED: {NO_MATCH}"
+
+    @cached_property
+    def _empty_nb(self) -> str:
+        return describe_empty_nb(self._view, self._executor)
+
+    @cached_property
+    def _comparison(self) -> _Comparison:
+        leader = self._view.leader(Database.NB)
+        assert leader is not None, "check_deletion refuses a cluster without a leader first"
+        executor = self._executor
+        client = PortClient(executor, leader[0])
+        ports = client.read_all()
+        owners = read_owners(executor, INTERFACE_OWNERS)
+        match = match_ports(ports, owners)
+        candidates = match.missing if is_expected_to_serve(self._view, match) else ()
+        missing = confirm_missing(client, executor, ports, missing=candidates, sleep=executor.sleep)
+        return _Comparison(
+            missing=describe_missing(missing) if missing else "",
+            denial=describe_denial(owners.denied) if owners.denied else "",
+            serves_cluster=match.serves_cluster,
+        )

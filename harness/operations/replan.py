@@ -8,18 +8,18 @@ from pathlib import Path
 from harness.cluster import ClusterView
 from harness.cluster.database_copy import FileInspector
 from harness.errors import BadInput, NothingToDo, PlanStale, Refused, parsing_file
-from harness.operations.backups.restore_during_change import check_unfinished_change
+from harness.operations.backups.restore_checks import check_unfinished_change
 from harness.operations.custom.start_checks import add_start_checks
-from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.advice.search import build_plan_with_remedies
+from harness.procedures.custom.preflight import check_not_stale
+from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan, is_python_procedure
-from harness.procedures.planning.python_preflight import check_not_stale
 from harness.procedures.planning.saved_plans import reuse_saved_plan
-from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.rehearsal import receipt
 from harness.runner import Pace
 from harness.runner.runner import procedure_option
-from harness.util.bounded_read import MIB, read_bounded
+from harness.util.files import MIB, read_bounded
 from harness.util.terminal_text import decode_lenient
 
 MAX_RECEIPT_BYTES = 256 * MIB

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import platformdirs
 
-from harness.cluster.logs.acceptance import Acceptance
+from harness.cluster.preflight import Acceptance
 from harness.operations.stop_control import StopConditions
 from harness.runner import Pace
 

@@ -1,4 +1,4 @@
-"""Stop a run at its next safe point because of a signal, a stop condition or the operator's request.
+"""Stop a run at its next safe point because of a signal, a stop condition, ``--until`` or the operator's request.
 
 A safe point is a point between two steps at which the cluster can safely stay indefinitely. A run that has not
 changed anything yet can also stop at any other point, because it leaves the cluster as it found it.
@@ -18,10 +18,8 @@ from harness.cluster.client_history import Client
 from harness.cluster.forecast import Forecast
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, Interrupted, StepFailed
-from harness.operations._step_selection import select_last_step
 from harness.procedures.diagnosis import blocking_findings
-from harness.procedures.plan import Plan
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.safe_points import find_list_hazard
 from harness.procedures.steps import FoundCluster
 from harness.runner import Progress
@@ -36,7 +34,6 @@ STOP_SIGNALS = {
     signal.SIGHUP: "the terminal was closed",
 }
 """The signals that stop a run at its next safe point, and the reason to display for each."""
-
 
 HISTORY_POLL_INTERVAL = 0.5
 """The minimum interval between calculations of the longest write stall, in seconds.
@@ -363,3 +360,32 @@ def stop_gracefully_on_signals(control: RunControl) -> AbstractContextManager[No
 
     control.stops_gracefully = True
     return handle_signals(handle, tuple(STOP_SIGNALS))
+
+
+def select_last_step(plan: Plan, until: str) -> int:
+    """Return the number of the step that ``until`` gives as a number or as part of a title, or of the last step.
+
+    Case is ignored, and a whole title takes precedence over part of a title. Raise :class:`BadInput` unless exactly one
+    step matches, because another choice could run past the point at which the operator wants to stop.
+    """
+    if not until:
+        return len(plan.steps)
+    titles = {number: step.title for number, step in enumerate(plan.steps, 1)}
+    if until.isdecimal():
+        matches = [number for number in titles if number == int(until)]
+    else:
+        text = until.casefold()
+        whole = [number for number, title in titles.items() if text == title.casefold()]
+        matches = whole or [number for number, title in titles.items() if text in title.casefold()]
+    if not matches:
+        raise BadInput(
+            f"--until {until}: the plan has no such step",
+            todo=f"use a number from 1 to {len(plan.steps)}, or part of a step's title",
+        )
+    if len(matches) > 1:
+        raise BadInput(
+            f"--until {until}: several steps match",
+            why="; ".join(f"step {number}: {clean(titles[number])}" for number in matches),
+            todo=f"use the step's number, such as --until {matches[0]}",
+        )
+    return matches[0]

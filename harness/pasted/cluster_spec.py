@@ -7,6 +7,9 @@ configurations.
 The lab starts healthy, except for conditions that :mod:`harness.rehearsal.faults.initial` can reproduce: members that
 are powered off, were kicked, or had to re-create their databases. The specification lists the other problems,
 so that reports can name them.
+
+To find those problems, the same diagnosis runs on the cluster and on the lab. A new kind of finding therefore needs no
+change here.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from __future__ import annotations
 import ipaddress
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
@@ -23,6 +26,8 @@ from typing import Protocol
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Versions, health
 from harness.cluster.addresses import host_of, is_ip
 from harness.cluster.kube_ovn_releases import ovs_patch_release
+from harness.cluster.preflight import REFUSED, Check
+from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.running_releases import select_simulated_release
 from harness.cluster.sizes import DatabaseSizes, database_sizes, significant_sizes
 from harness.cluster.spec import (
@@ -30,29 +35,36 @@ from harness.cluster.spec import (
     TODAY,
     ClusterSpec,
     ServerId,
+    override_versions,
     with_installation,
 )
-from harness.cluster.version_overrides import override_versions
 from harness.cluster.view import UNKNOWN_VERSIONS
-from harness.errors import BadInput, Refused
+from harness.errors import BadInput, Refused, WaitTimeout
 from harness.executors.sim import database_files
 from harness.executors.sim.database_files import FileSummary
+from harness.pasted.caveats import describe_inferred_servers
 from harness.pasted.collect import collection_time
 from harness.pasted.facts import PastedFacts, gather_facts
 from harness.pasted.listings import merge_rows
-from harness.pasted.merge import describe_inferred_servers
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.pasted.truncation import trim_truncated
-from harness.pasted.uncopied import find_uncopied_problems
 from harness.procedures.diagnosis import stray_servers
-from harness.procedures.diagnosis.conditions.truncated_input import describe_truncation
-from harness.procedures.planning.fingerprint import ClusterFingerprint
-from harness.util.text_files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan
+from harness.procedures.diagnosis.conditions.pasted_input import describe_truncation
+from harness.procedures.diagnosis.conditions.quorum import detect_unqueried_leader
+from harness.procedures.plan import ClusterFingerprint
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.case import Case
+from harness.rehearsal.lab_setup import open_lab
+from harness.report.status import StatusReport, build_status_report
+from harness.util.files import MAX_INPUT_BYTES, TextFiles, display_name, reject_saved_plan
 
 SUPPORTED_INPUTS = (
     "a cluster file, the output of kubectl ko nb status and kubectl ko sb status, or a member's database files"
 )
+
+INCOMPLETE_CHANGE = "incomplete-change"
+"""The ID under which an incomplete change is listed among the findings."""
 
 
 class LabOverrides(Protocol):
@@ -419,3 +431,43 @@ def _address_sort_key(address: str) -> tuple[int, int]:
 def _node_name_from_address(address: str) -> str:
     """Derive a node name from an address."""
     return address.replace(":", "-").strip("-")
+
+
+def find_uncopied_problems(
+    view: ClusterView, files: Mapping[str, NodeFiles], spec: ClusterSpec
+) -> tuple[tuple[str, str], ...]:
+    """Return the ID and the description of each blocking problem that ``view`` has, but the lab ``spec`` does not.
+
+    ``files`` has the cluster's inspected database directories, by node.
+    """
+    problems = _list_problems(build_status_report(view, files))
+    if not problems:
+        return ()
+    in_lab = _diagnose_lab(spec, files)
+    uncopied = (problem for problem in problems if not any(_is_same_problem(problem, other) for other in in_lab))
+    return tuple(dict.fromkeys((problem.id, problem.seen) for problem in uncopied))
+
+
+def _list_problems(report: StatusReport) -> list[Check]:
+    problems = [finding for finding in report.findings if finding.verdict == REFUSED]
+    # The output of a healthy follower has this finding, which concerns the input and not the cluster.
+    problems = [problem for problem in problems if problem.id != detect_unqueried_leader.id]
+    if report.change is not None:
+        problems.append(Check(INCOMPLETE_CHANGE, REFUSED, report.change.seen))
+    return problems
+
+
+def _diagnose_lab(spec: ClusterSpec, files: Mapping[str, NodeFiles]) -> list[Check]:
+    """Return the problems of the lab ``spec``. Inspect only the nodes in ``files``, because files refine a finding."""
+    try:
+        lab = open_lab(Case(PlanRequest(ProcedureName.SCRIPT, "run", ""), spec))
+    except WaitTimeout:
+        return []  # The command that starts this lab reports the error.
+    with closing(lab):
+        view = lab.view()
+        inspected = {node.name: lab.files(node.name) for node in view.nodes if node.name in files}
+        return _list_problems(build_status_report(view, inspected))
+
+
+def _is_same_problem(problem: Check, other: Check) -> bool:
+    return problem.id == other.id and set(problem.hosts) <= set(other.hosts)

@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Callable
 
 from harness.shell.cmdline import bash_grammar
+from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
-from harness.shell.cmdline.read_only import is_irrelevant_command
 
 Parts = frozenset[str]
 """A set of the parts of a cluster that pasted output can describe.

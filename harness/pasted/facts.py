@@ -9,34 +9,35 @@ from typing import NamedTuple, TypeVar
 
 from harness.cluster import CENTRAL, Database
 from harness.cluster.addresses import host_of, is_ip, join_list
+from harness.cluster.evidence import SymptomKind
 from harness.cluster.raft_status import classify_error
-from harness.cluster.symptoms import SymptomKind
 from harness.errors import BadInput, Refused
-from harness.pasted import kubectl_tables, line_facts, node_files, outage_facts
-from harness.pasted._collections import unwrap
-from harness.pasted._evidence import EvidenceFinder
-from harness.pasted._failed_requests import FailedRequest, find_failed_requests
-from harness.pasted._ls_output import SkippedLine, find_unused_entries
-from harness.pasted.client_ports import ProbeLine, find_probe_lines
+from harness.pasted import kubectl_tables, line_facts, node_files
+from harness.pasted import logs as pasted_logs
 from harness.pasted.collect import is_cluster_file
+from harness.pasted.collected_results import FailedRequest, ProbeLine, find_failed_requests, find_probe_lines
+from harness.pasted.evidence import EvidenceFinder
 from harness.pasted.file_checks import FileCheck, find_file_checks, find_harmless_lines, find_unlisted_files
 from harness.pasted.interleaved_commands import InterleavedLine, find_changes, find_fault_lines
 from harness.pasted.kube_objects import ParsedObject, as_node, as_pod, check_yaml_size, parse_objects
 from harness.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
-from harness.pasted.line_prefixes import leading_timestamp, parse_timestamp, strip_line_prefixes
+from harness.pasted.line_facts import SkippedLine, find_unused_entries
 from harness.pasted.listings import Listing, split_tables
-from harness.pasted.logs import LogLine, is_ovs_log_line, log_lines
+from harness.pasted.logs import LogLine, SymptomLine, find_symptom_lines, is_ovs_log_line, log_lines
 from harness.pasted.raft_status import OtherDatabase, StatusResponse, StorageStatus, parse_responses
-from harness.pasted.symptoms import SymptomLine, find_symptom_lines
 from harness.pasted.transcript import (
     CommandSection,
     InputLocation,
     InputProblem,
     ParsedCommand,
     Text,
+    leading_timestamp,
     parse_command,
+    parse_timestamp,
     split_sections,
+    strip_line_prefixes,
 )
+from harness.pasted.unwrap import unwrap
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.terminal_text import plain
 
@@ -111,7 +112,7 @@ class PastedFacts:
     Each is paired with the error to raise if the other inputs turn out to be insufficient.
     """
     logs: list[LogLine] = field(default_factory=list)
-    pod_logs: list[outage_facts.PastedLog] = field(default_factory=list)
+    pod_logs: list[pasted_logs.PastedLog] = field(default_factory=list)
     evidence: EvidenceFinder = field(default_factory=EvidenceFinder)
     node_reports: list[node_files.NodeReport] = field(default_factory=list)
     without_container: list[str] = field(default_factory=list)
@@ -232,15 +233,15 @@ def _read_outage_facts(
     if node_files.is_script_invocation(section.command):
         facts.node_reports += node_files.find_failed_logins(section)
         return replace(section, command=""), ParsedCommand()
-    if (collected := outage_facts.split_collected_log(section)) is not None:
+    if (collected := pasted_logs.split_collected_log(section)) is not None:
         log, rest = collected
-        facts.pod_logs += outage_facts.find_pod_logs(log, command)
+        facts.pod_logs += pasted_logs.find_pod_logs(log, command)
         facts.logs += log_lines(log, command.pod)
         facts.evidence.read(log, command)
         return rest, ParsedCommand()
-    facts.pod_logs += outage_facts.find_pod_logs(section, command)
+    facts.pod_logs += pasted_logs.find_pod_logs(section, command)
     facts.evidence.read(section, command)
-    if outage_facts.has_no_container(section, command):
+    if pasted_logs.has_no_container(section, command):
         facts.without_container.append(command.pod)
     return section, command
 

@@ -7,14 +7,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from harness.cluster import Database, Report
-from harness.cluster.file_check import NO_RECORDS_MESSAGE, reports_damage, with_file_damage
-from harness.cluster.missing_files import NOT_LISTED
-from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.pasted._origin import without_uncertain_origin
+from harness.cluster.evidence import Symptom, SymptomKind
+from harness.cluster.file_checks import NO_RECORDS_MESSAGE, NOT_LISTED, reports_damage, with_file_damage
 from harness.pasted.line_facts import parse_directory_listing
 from harness.pasted.raft_status import StatusResponse
 from harness.pasted.server_reports import NodeResolver
-from harness.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop
+from harness.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop, without_uncertain_origin
 
 _FILE = re.compile(r"(?<![\w./-])(?:/(?:[\w.-]+/)*(?:kube-?)?ovn(?:-db|-data)?/|\./)?ovn([ns]b)_db\.db(?![\w.-])")
 """Matches the path of a database file that a server uses, but not a renamed file or a copy in another directory."""

@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, Fact, Node, Pod, Workload, installation, kube_objects, placement
 from harness.cluster.addresses import host_of, is_ip, join_list, split_list
-from harness.cluster.names import CONTROLLER, MONITOR
-from harness.cluster.object_names import is_namespace
+from harness.cluster.names import CONTROLLER, MONITOR, is_namespace
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
 from harness.errors import BadInput, Refused
 from harness.pasted.facts import PastedFacts

@@ -11,15 +11,13 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from harness.cluster import CENTRAL, Workload, kube_objects
 from harness.cluster.addresses import is_ip
-from harness.cluster.names import MONITOR
-from harness.cluster.object_names import is_label, is_object_name
+from harness.cluster.names import MONITOR, is_label, is_object_name
 from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
-from harness.pasted.field_paths import MissingField, with_paths
 from harness.pasted.kubectl_tables import NodeRow, PodRow
 from harness.pasted.transcript import CommandSection, InputLocation
 
@@ -289,6 +287,27 @@ def _rejects_malformed(read: Callable[[ParsedObject], T]) -> Callable[[ParsedObj
     return checked
 
 
+class _Fields(dict[str, Any]):
+    """A mapping that knows its own path within the object."""
+
+    prefix = ""
+
+    def __missing__(self, key: str) -> NoReturn:
+        raise MissingField(f"{self.prefix}{key}")
+
+
+def with_paths(value: Any, path: str = "") -> Any:
+    """Return a copy of ``value`` in which reading a missing key raises :class:`MissingField`."""
+    if isinstance(value, list):
+        return [with_paths(item, f"{path}[{index}]") for index, item in enumerate(value)]
+    if not isinstance(value, dict):
+        return value
+    prefix = f"{path}." if path else ""
+    fields = _Fields({key: with_paths(item, f"{prefix}{key}") for key, item in value.items()})
+    fields.prefix = prefix
+    return fields
+
+
 @_rejects_malformed
 def as_pod(found: ParsedObject) -> PodRow | None:
     """Convert a Pod to a row with Unix timestamps. Return None if it is unrelated to ovn-central."""
@@ -349,3 +368,7 @@ def _check_names(source: InputLocation, names: Mapping[str, Any], address: str |
             raise source.input_error(f"invalid {kind} name {name!r}", todo=_SAVE_ADVICE)
     if address is not None and not is_ip(address):
         raise source.input_error(f"invalid IP address {address!r}", todo=_SAVE_ADVICE)
+
+
+class MissingField(KeyError):
+    """A required field is missing. The argument is its path, such as ``spec.template.metadata``."""

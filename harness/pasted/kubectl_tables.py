@@ -13,7 +13,7 @@ from itertools import takewhile
 
 from harness.cluster import CENTRAL, Node, Pod
 from harness.cluster.addresses import is_ip
-from harness.cluster.object_names import is_label, is_namespace, is_object_name
+from harness.cluster.names import is_label, is_namespace, is_object_name
 from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.pasted.transcript import CommandSection, InputLocation
 

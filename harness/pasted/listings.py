@@ -1,4 +1,8 @@
-"""Choose among several listings of the same objects. If they differ, the newest takes precedence."""
+"""Choose among several listings of the same objects. If they differ, the newest takes precedence.
+
+The labels ovn-nb-leader and ovn-sb-leader are combined from several pod listings. A listing can show these labels in a
+column, or imply them by selecting pods with ``-l ovn-nb-leader=true``.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +14,12 @@ from typing import Generic, TypeVar
 from harness.cluster import CENTRAL
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
-from harness.pasted.kubectl_tables import NODES_COMMAND, NodeRow, PodRow
+from harness.pasted.kubectl_tables import LEADER_LABELS, NODES_COMMAND, NodeRow, PodRow
 from harness.pasted.transcript import InputLocation
 
 Row = TypeVar("Row", bound=PodRow | NodeRow)
+
+_SELECTOR = re.compile(r"(?:-l|--selector)[ =]?['\"]?(?:app=ovn-central,)?(ovn-[ns]b-leader)=true\b")
 
 
 @dataclass(frozen=True)
@@ -200,3 +206,18 @@ def fill_missing_columns(row: Row, other: Row) -> Row:
     node = replace(row.node, address=row.node.address or other.node.address, labels=labels)
     known = row.labels_known or other.labels_known
     return replace(row, node=node, labels_known=known, addresses=row.addresses or other.addresses)
+
+
+def merge_leader_labels(rows: Sequence[PodRow], listings: Iterable[Listing[PodRow]]) -> tuple[PodRow, ...]:
+    """Return ``rows`` with the leader labels that they lack, taken from the last listing that shows each label."""
+    labels: dict[str, dict[str, str]] = {row.pod.name: {} for row in rows}
+    for listing in listings:
+        listed = {row.pod.name: row.pod.labels for row in listing.rows}
+        if not listed.keys() <= labels.keys():
+            continue  # This listing has pods that are not in `rows`, so it is from before they were replaced.
+        selector = None if "|" in listing.source.command else _SELECTOR.search(listing.source.command)
+        for name, known in labels.items():
+            known.update({key: value for key, value in listed.get(name, {}).items() if key in LEADER_LABELS})
+            if selector is not None:
+                known[selector[1]] = "true" if name in listed else "false"
+    return tuple(replace(row, pod=replace(row.pod, labels={**labels[row.pod.name], **row.pod.labels})) for row in rows)

@@ -1,31 +1,36 @@
-"""Merge the gathered facts into one cluster view, and describe the assumptions made for missing input."""
+"""Merge the gathered facts into one cluster view."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, NodeFiles, Remark, Report, Versions
 from harness.cluster.addresses import host_of, join_list
-from harness.cluster.file_source import FileSource
-from harness.cluster.missing_files import find_members_without_file, with_missing_files
+from harness.cluster.evidence import PodLog, Symptom, SymptomKind
+from harness.cluster.file_checks import find_members_without_file, with_missing_files
+from harness.cluster.file_states import FileSource
 from harness.cluster.raft_status import has_no_cluster
 from harness.cluster.rollout_order import COST_SINCE
-from harness.cluster.start_failure import PodLog
-from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.cluster.template_changes import mark_pods_behind
+from harness.cluster.rollouts import mark_pods_behind
 from harness.cluster.view import UNKNOWN_VERSIONS
 from harness.errors import BadInput
 from harness.pasted import server_reports
-from harness.pasted._evidence import ResolvedEvidence
-from harness.pasted._failed_requests import report_failed_queries
-from harness.pasted._storage_owners import add_queried_pods, find_unidentified_damage, mark_unidentified
-from harness.pasted.client_ports import resolve_probes
+from harness.pasted.caveats import (
+    ClassifiedRemarks,
+    Unread,
+    classify_remarks,
+    describe_old_lines,
+    describe_unused_listings,
+    list_assumptions,
+    list_unused_input,
+)
+from harness.pasted.collected_results import report_failed_queries, resolve_probes
 from harness.pasted.command_effects import NODES
+from harness.pasted.evidence import ResolvedEvidence
 from harness.pasted.facts import PastedFacts
 from harness.pasted.file_checks import apply_file_checks, find_checked_nodes
 from harness.pasted.installation import (
-    InferredInstallation,
     check_databases_are_local,
     check_not_scaled_to_zero,
     find_central_object,
@@ -35,41 +40,30 @@ from harness.pasted.installation import (
     node_ips,
     shows_all_deployments,
 )
-from harness.pasted.interleaved_commands import InterleavedLine
 from harness.pasted.kubectl_tables import NODES_COMMAND, NodeRow, PodRow, pods_command
-from harness.pasted.leader_labels import merge_leader_labels
 from harness.pasted.listings import (
     fill_missing_columns,
     mark_filtered_pod_listings,
+    merge_leader_labels,
     merge_node_listings,
     merge_rows,
     select_listings,
 )
+from harness.pasted.logs import report_stopped_containers, resolve_pod_logs, resolve_symptoms
 from harness.pasted.node_files import combine_files
-from harness.pasted.outage_facts import report_stopped_containers, resolve_pod_logs
 from harness.pasted.raft_status import StatusResponse
-from harness.pasted.second_network import describe_second_network, find_second_network
-from harness.pasted.server_reports import NodeResolver
-from harness.pasted.staleness import ClassifiedRemarks, classify_remarks
-from harness.pasted.symptoms import resolve_symptoms
-from harness.pasted.transcript import InputLocation
+from harness.pasted.server_reports import (
+    NodeResolver,
+    add_queried_pods,
+    describe_second_network,
+    find_second_network,
+    find_unidentified_damage,
+    mark_unidentified,
+)
 from harness.procedures.steps.command_lines import query_all_statuses
-from harness.util.phrases import count_noun, join_names
+from harness.util.phrases import join_names
 
 DEFAULT_NAMESPACE = "kube-system"
-
-
-@dataclass(frozen=True, slots=True)
-class Unread:
-    """A piece of the input that looks relevant but was not used, such as an outdated file or an unparsable object.
-
-    ``name`` and ``line`` give its location, ``text`` is an excerpt, and ``cause`` is the reason why it was not used.
-    """
-
-    name: str
-    line: int
-    text: str
-    cause: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,11 +188,11 @@ def merge_facts(
     view = replace(view, port_probes=resolve_probes(found.port_probes, view))
     files = _merge_files(view, found, place)
     unread = (
-        *_unused_input(view, found, inferred, without_address, remarks.earlier),
-        *_describe_old_lines(evidence),
-        *_describe_unused_listings(found, place),
+        *list_unused_input(view, found, inferred, without_address, remarks.earlier),
+        *describe_old_lines(evidence),
+        *describe_unused_listings(found, place),
     )
-    assumptions = _list_assumptions(view, found, files, is_namespace_known=bool(named))
+    assumptions = list_assumptions(view, found, files, is_namespace_known=bool(named))
     checked_nodes = find_checked_nodes(found.file_checks, place)
     view = _add_missing_files(view, files, checked_nodes)
     return KnownCluster(view, assumptions, files or None, unread, checked_nodes=checked_nodes)
@@ -246,30 +240,6 @@ def _find_unidentified_errors(facts: PastedFacts, place: NodeResolver) -> list[S
     return [item for item in facts.answers if (item.pod or item.host) and not place.resolve(item)]
 
 
-def _list_assumptions(
-    view: ClusterView, found: PastedFacts, files: Mapping[str, NodeFiles], *, is_namespace_known: bool
-) -> tuple[str, ...]:
-    assumptions = [*_describe_assumptions(view, found), *_describe_unchecked_output(files)]
-    if not is_namespace_known:
-        assumptions.append(f"the namespace is {view.namespace} (not in the input; specify another with -n)")
-    return tuple(assumptions)
-
-
-def _describe_unchecked_output(files: Mapping[str, NodeFiles]) -> Iterator[str]:
-    if unchecked := [node for node, item in files.items() if item.source is FileSource.UNCHECKED]:
-        yield f"the output of node-files.sh for {join_names(unchecked)} is complete (it has no checksum)"
-
-
-def _describe_unused_listings(facts: PastedFacts, place: NodeResolver) -> Iterator[Unread]:
-    """Yield the lines of directory listings that were not read, and the listings of unknown nodes."""
-    for line in facts.skipped_entries:
-        yield Unread(line.source.name, line.source.line, line.text, line.cause)
-    for listing in facts.files:
-        if not (place.by_pod.get(listing.pod) or place.by_address.get(listing.host)):
-            source = listing.source
-            yield Unread(source.name, source.line, source.command, "cannot identify the node of this listing")
-
-
 def _add_file_sizes(reports: Sequence[Report], facts: PastedFacts, place: NodeResolver) -> tuple[Report, ...]:
     """Return ``reports`` with the file sizes from the last directory listing of each node."""
     sizes = {place.by_pod.get(item.pod) or place.by_address.get(item.host): item.sizes for item in facts.files}
@@ -283,13 +253,6 @@ def _resolve_evidence(facts: PastedFacts, listed: Sequence[PodRow]) -> ResolvedE
     rows = [replace(row, pod=replace(row.pod, ready_since=since.get(row.pod.name))) for row in listed]
     sources = [*(item.source for item in facts.symptoms), *(item.source for item in facts.file_checks)]
     return facts.evidence.resolve(rows, frozenset((source.name, source.line) for source in sources))
-
-
-def _describe_old_lines(evidence: ResolvedEvidence) -> Iterator[Unread]:
-    """Yield one entry for all abnormal messages that are known to be old."""
-    for source, message in evidence.old[-1:]:
-        more = f" (and {count_noun(len(evidence.old) - 1, 'other message')})" * (len(evidence.old) > 1)
-        yield Unread(source.name, source.line, message.text, f"this message is old{more}")
 
 
 def _without_lines(facts: PastedFacts, locations: Collection[tuple[str, int]]) -> PastedFacts:
@@ -473,7 +436,6 @@ def _merge_nodes(hosts: Sequence[Node], rows: Sequence[NodeRow], listed: tuple[s
 
 _HOST_NETWORK_REASON = "an ovn-central pod always has the address of its node"
 
-
 # -- servers ---------------------------------------------------------------------------------------------------------
 
 
@@ -610,85 +572,3 @@ def _infer_node_ips(reports: Sequence[Report], listed: Sequence[PodRow], hosts: 
     ready = {row.pod.node for row in listed if row.pod.ready}
     moved = {node.address for node in hosts if lost and node.address not in member_hosts and node.name not in ready}
     return (*(node.address for node in hosts if node.address not in moved), *lost)
-
-
-# Unused input and assumptions.
-
-
-def _unused_input(
-    view: ClusterView,
-    facts: PastedFacts,
-    inferred: InferredInstallation,
-    without_address: Sequence[NodeRow],
-    earlier: Sequence[InterleavedLine],
-) -> Iterator[Unread]:
-    """Yield the input that was not used.
-
-    ``without_address`` lists the nodes that have no address. ``earlier`` lists the lines that later output superseded.
-    """
-    for other in facts.others:
-        yield Unread(other.source.name, other.source.line, other.name, "not a database of ovn-central")
-    for name, error in facts.strangers:
-        yield Unread(name, 1, error.why, "no cluster information found")
-    failing = {pod.name for pod in view.pods_of(CENTRAL) if not pod.ready}
-    checked = (
-        {check.source for check in facts.file_checks} if view.leader(Database.NB) or view.leader(Database.SB) else ()
-    )
-    for log in facts.logs:
-        # Skip log lines about elections, which are transient. Also skip those that findings already cover: stale
-        # clients, failing pods and file checks.
-        if log.id not in ("LEADER", "stale-client") and log.pod not in failing and log.source not in checked:
-            cause = f"this log line may be old, but shows that {log.meaning} (ovnswap explain {log.id})"
-            yield Unread(log.source.name, log.source.line, log.text, cause)
-    if without_address:
-        names = ", ".join(row.node.name for row in without_address[:3]) + ", ..." * (len(without_address) > 3)
-        yield Unread(
-            without_address[0].source.name,
-            without_address[0].source.line,
-            names,
-            f"nodes without an INTERNAL-IP (use {NODES_COMMAND})",
-        )
-    for last in earlier[-1:]:
-        more = f" (and {count_noun(len(earlier) - 1, 'similar line')})" * (len(earlier) > 1)
-        yield Unread(last.source.name, last.source.line, last.line, f"superseded by later output{more}")
-    if inferred.complaint:
-        item = find_central_object(facts, view.namespace)
-        source = item.source if item is not None else InputLocation("", 0)
-        yield Unread(source.name, source.line, CENTRAL, inferred.complaint)
-
-
-def describe_inferred_servers(view: ClusterView) -> Iterator[str]:
-    """Yield the assumption that servers which were not queried are up, because other servers have heard from them."""
-    inferred_servers = [
-        f"{report.database} {report.status.nickname}"
-        for report in view.reports
-        if report.derived and report.status is not None
-    ]
-    if inferred_servers:
-        assumption = f"{join_names(inferred_servers)} {'are' if len(inferred_servers) > 1 else 'is'} up"
-        yield f"{assumption} (not queried; inferred from the other servers' status)"
-
-
-def _describe_assumptions(view: ClusterView, facts: PastedFacts) -> Iterator[str]:
-    """Yield short descriptions of what a plan assumes without evidence from the input.
-
-    Labels, directories and versions are omitted. If they are unknown, the plan's commands look them up or work for any
-    value.
-    """
-    if (other := facts.other_system) is not None:
-        yield f"the servers belong to Kube-OVN, although {other.source} mentions {other.name} (plans are refused)"
-    listed = join_list(view.node_ips)
-    if not listed:
-        pass  # There is no address list to make assumptions about, because the input describes only a joining server.
-    elif not view.knows(Fact.NODE_IPS):
-        source = "pod" if view.pods else "server"
-        subject = "NODE_IPS is" if view.knows(Fact.CLIENTS) else "NODE_IPS and every client's OVN_DB_IPS are"
-        yield f"{subject} {listed} (in {source} list order)"
-    elif not view.knows(Fact.CLIENTS):
-        yield f"every client's OVN_DB_IPS is {listed} (not in the input; copied from NODE_IPS)"
-    yield from describe_inferred_servers(view)
-    central = [pod for pod in view.pods_of(CENTRAL) if pod.active]
-    if len({pod.template for pod in central}) > 1 and Fact.NODE_IPS in view.unknown:
-        yield f"all pods have the same NODE_IPS, although a rollout of deployment/{CENTRAL} is in progress"
-    if any(answer.status is not None and answer.status.disconnections is None for answer in facts.answers):
-        yield "connected servers are responsive (OVS before 2.15 does not report the time of the last message)"

@@ -7,10 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from harness.cluster import DATABASES, ClusterView, DatabaseCopy, Fact, NodeFiles, health
-from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.file_reading import FileReading, database_for_file, parse_reading
-from harness.cluster.file_source import FileSource
-from harness.pasted._node_output import END, classify_lines, find_inconsistent_line, has_checksum
+from harness.cluster.file_checks import FileReading, database_for_file, parse_reading
+from harness.cluster.file_states import FileProblem, FileSource, FileState
+from harness.pasted.node_output import END, classify_lines, find_inconsistent_line, has_checksum
 from harness.pasted.transcript import CommandSection, InputLocation
 
 HEADING = "ovnswap-node-files"

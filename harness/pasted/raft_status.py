@@ -19,10 +19,16 @@ from harness.cluster.raft_status import (
     parse,
 )
 from harness.errors import BadInput
-from harness.pasted._origin import without_uncertain_origin
 from harness.pasted.command_effects import mentioned_databases
-from harness.pasted.line_prefixes import strip_line_prefixes
-from harness.pasted.transcript import CommandSection, InputLocation, ParsedCommand, is_loop, parse_command
+from harness.pasted.transcript import (
+    CommandSection,
+    InputLocation,
+    ParsedCommand,
+    is_loop,
+    parse_command,
+    strip_line_prefixes,
+    without_uncertain_origin,
+)
 from harness.procedures.steps.command_lines import query_all_statuses
 
 PASTE_WHOLE_STATUS = "paste the complete status, from its first line to its last"

@@ -1,15 +1,22 @@
-"""Determine each database server's state, from its own response or from what its peers report about it."""
+"""Determine each database server's state, from its own response or from what its peers report about it.
+
+Each storage status is assigned to its server, and the errors of servers that cannot be identified are kept. This module
+also recognizes servers that use a second network for Raft instead of the addresses of their pods.
+"""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from harness.cluster import Database, Report
-from harness.cluster.addresses import host_of
-from harness.cluster.exec_errors import is_failed_query
+from harness.cluster import Database, Node, Report
+from harness.cluster.addresses import host_of, is_ip
+from harness.cluster.evidence import Symptom, SymptomKind
+from harness.cluster.failed_queries import is_failed_query
+from harness.cluster.installation import SUPPORTED_MODE
 from harness.cluster.status_precedence import Statement, resolve_reports
+from harness.pasted.kubectl_tables import PodRow
 from harness.pasted.raft_status import StatusResponse, StorageStatus
 
 
@@ -114,3 +121,70 @@ def with_storage(
 
 def _is_later(response: StatusResponse, other: StorageStatus) -> bool:
     return other.source.moment.order(response.source.moment) > 0
+
+
+def add_queried_pods(place: NodeResolver, answers: Sequence[StatusResponse]) -> NodeResolver:
+    """Return a resolver that identifies each pod by its own Raft status, if the input has no pod listing.
+
+    A pod that a listing lacks stays unknown, because its member may have been rebuilt since.
+    """
+    if place.by_pod:
+        return place
+    return replace(place, by_pod={item.pod: place.resolve(item) for item in answers if item.pod and item.status})
+
+
+def mark_unidentified(storage: Sequence[StorageStatus], place: NodeResolver) -> list[StorageStatus]:
+    """Return ``storage`` with ``of_anybody`` set for each status whose node is unknown."""
+    return [item if place.resolve(item) else replace(item, of_anybody=True) for item in storage]
+
+
+def find_unidentified_damage(
+    storage: Sequence[StorageStatus], reports: Sequence[Report], place: NodeResolver
+) -> Iterator[Symptom]:
+    """Yield a symptom for each storage error of an unknown server, unless every server was queried afterwards.
+
+    ``storage`` is the result of :func:`mark_unidentified`. A later healthy status of an unknown server clears nothing,
+    because it may come from another server.
+    """
+    identified = [item for item in storage if not item.of_anybody]
+    for error in (item for item in storage if item.of_anybody and item.is_bad):
+        nodes = {report.node for report in reports if report.database is error.database}
+        queried_later = {
+            place.resolve(item)
+            for item in identified
+            if item.database is error.database and error.source.moment.order(item.source.moment) > 0
+        }
+        if not nodes or not nodes <= queried_later:
+            line = f"{error.message} (reported by {error.pod})" if error.pod else error.message
+            yield Symptom(SymptomKind.DAMAGED_STORAGE, str(error.source), line, database=error.database.value)
+
+
+def find_second_network(responses: Sequence[StatusResponse], pods: Sequence[PodRow]) -> list[Symptom]:
+    """Return a symptom for each node whose server uses a second network for Raft, instead of its pod's address.
+
+    The symptom's ``line`` is the server's Raft address. No pod may have any of the cluster's Raft addresses, and the
+    server must have a leader. The leader shows that these addresses work. This distinguishes a second network from
+    nodes whose addresses have changed, where the servers also report other addresses but cannot elect a leader.
+    """
+    ready = {row.pod.name: row.pod for row in pods if row.pod.ready and row.pod.node and row.pod.address}
+    addresses = {row.pod.address for row in pods}
+    symptoms: dict[str, Symptom] = {}
+    for answer in responses:
+        status = answer.status
+        if status is None:
+            continue
+        hosts = {host_of(status.address), *(host_of(entry.address) for entry in status.servers)}
+        if not addresses.isdisjoint(hosts):
+            return []
+        pod = ready.get(answer.pod) or next((pod for pod in ready.values() if pod.node == answer.host), None)
+        if pod is not None and status.has_leader and len(hosts) > 1 and all(map(is_ip, hosts)):
+            node = str(pod.node)
+            symptoms[node] = Symptom(SymptomKind.SECOND_NETWORK, str(answer.source), host_of(status.address), node)
+    return list(symptoms.values())
+
+
+def describe_second_network(symptom: Symptom, nodes: Sequence[Node]) -> tuple[str, str, str]:
+    """Return the problem, cause and fix for the error that refuses a plan because Raft uses a second network."""
+    address = next(node.address for node in nodes if node.name == symptom.node)
+    seen = f"Raft uses a second network: the server on {symptom.node} has {symptom.line}, and its pod has {address}"
+    return seen, SUPPORTED_MODE, "change the membership manually, using the addresses that cluster/status shows"

@@ -2,27 +2,68 @@
 
 A section is one command with its output. Input without commands forms a single section. Output is recognized by its
 content, never by the command alone.
+
+Users and tools add line prefixes, which are stripped: quote markers, bullets, numbers, timestamps and table borders.
+
+Output belongs to a pod or host only if its command shows that. A repair kicks the server that reports damage, so output
+must not be assigned to a member by default.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from enum import Enum, auto
 
 from harness.cluster import Database
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
-from harness.pasted.line_prefixes import strip_common_prefixes
-from harness.shell.cmdline import kubectl_options
-from harness.shell.cmdline.prompts import parse_command_line
+from harness.shell.cmdline import arguments as cmdline_arguments
+from harness.shell.cmdline.detect import parse_command_line
 from harness.util.terminal_text import plain
 
 _STATUS_QUERY = re.compile(r"status OVN_(?:North|South)bound$")
 """The end of a command that queries a server's status."""
 _CLOSING = {"{": "}", "[": "]"}
+
+_TIMESTAMP_PATTERN = (
+    r"\[?(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})[T ](?P<clock>[0-9]{2}:[0-9]{2}:[0-9]{2})(?:[.,][0-9]+)?"
+    r"(?P<zone>Z|[+-][0-9]{2}:?[0-9]{2})?\]?"
+)
+_TIME_OF_DAY_PATTERN = r"(?:[A-Z][a-z]{2} +[0-9]{1,2} )?\[?[0-9]{2}:[0-9]{2}:[0-9]{2}(?:[.,][0-9]+)?\]?"
+_BULLET_PATTERN = r"[-*+\u2022\u2023\u2013]"
+_LINE_PREFIX_PATTERN = re.compile(
+    rf"\s*(?:>\s?|{_BULLET_PATTERN}\s+|[0-9]{{1,6}}(?:[.):|]\s*|\s+)|{_TIMESTAMP_PATTERN}\s+|{_TIME_OF_DAY_PATTERN}\s+|\[pod/\S+\]\s+|`+)"
+)
+_QUOTE_MARKER_PATTERN = re.compile(r"^(?<!<none\n)(?<!<unknown\n)(?<!<invalid\n)(?:> ?)+", re.M)
+"""Quote markers, excluding the ``>`` of a value such as ``<none>`` that a terminal wrapped onto a new line."""
+_CODE_FENCE_PATTERN = re.compile(r"(?:^[ \t]*|(?<=[^`\s]))`{3,}[ \t]*$", re.M)
+_TABLE_ROW_PATTERN = re.compile(r"^[ \t]*\|.*\|[ \t]*$", re.M)
+_TABLE_SEPARATOR_PATTERN = re.compile(r"[\s|:-]+")
+_COMMON_PREFIXES = tuple(
+    re.compile(rf"^{pattern}", re.M)
+    for pattern in (
+        rf"{_TIMESTAMP_PATTERN}[ \t]",
+        rf"{_TIME_OF_DAY_PATTERN}[ \t]",
+        r" *[0-9]{1,6}(?:\t|[.):|] ?|  )",
+        rf"{_BULLET_PATTERN} ",
+        r"\[pod/\S+\] ",
+    )
+)
+"""Prefixes that are stripped only if most lines of an input have them."""
+SAMPLE_LINES = 60
+"""The number of lines sampled to detect a common prefix."""
+MAX_PREFIXES = 4
+"""The maximum number of consecutive prefixes on a line. For example, ``> - `` has two."""
+
+_SEPARATOR = re.compile(r";|&&|\|\||\s&\s")
+_SSH = re.compile(r"(?<![\w.-])ssh\s")
+_EXEC = re.compile(r"\sexec\s")
+_KUBECTL = re.compile(r"\bkubectl\b|\bko\s|\bdbstatus\b")
+_CONTAINER_RUNTIME = re.compile(r"\b(?:crictl|ctr|docker|nerdctl|podman)\s")
 
 
 class InputProblem(Enum):
@@ -206,7 +247,7 @@ def parse_command(section: CommandSection) -> ParsedCommand:
         rest, inside = rest[:at], rest[at + 1 :]
     # plain_words collects the arguments other than the namespace and the options in _IGNORED_OPTIONS.
     namespace, plain_words = "", []
-    for part in kubectl_options.parse_kubectl_arguments(rest):
+    for part in cmdline_arguments.parse_kubectl_arguments(rest):
         if isinstance(part, str):
             plain_words.append(part)
         elif part.name == "namespace":
@@ -221,3 +262,108 @@ def parse_command(section: CommandSection) -> ParsedCommand:
         host, plain_words = plain_words[0].rpartition("@")[2], plain_words[1:]
     arguments = tuple(inside or plain_words)
     return ParsedCommand(program, arguments, namespace, pod[0] if pod is not None else "", host, database)
+
+
+def strip_common_prefixes(text: str) -> str:
+    """Return ``text`` without quote markers, table borders, Markdown fences and common line prefixes."""
+    if text.startswith(">") or "\n>" in text:
+        text = _QUOTE_MARKER_PATTERN.sub("", text)
+    if "```" in text:
+        text = _CODE_FENCE_PATTERN.sub("", text)
+    if text.lstrip().startswith("|") or "\n|" in text:
+        text = _TABLE_ROW_PATTERN.sub(
+            lambda match: "" if _TABLE_SEPARATOR_PATTERN.fullmatch(match[0]) else match[0].replace("|", "  ").strip(),
+            text,
+        )
+    for _ in range(MAX_PREFIXES):
+        sample = [line for line in text[: SAMPLE_LINES * 500].split("\n") if line.strip()][:SAMPLE_LINES]
+        if indent := min((len(line) - len(line.lstrip(" ")) for line in sample), default=0):
+            text = re.sub(rf"^ {{1,{indent}}}", "", text, flags=re.M)
+            sample = [line[indent:] for line in sample]
+        common = next(
+            (
+                prefix
+                for prefix in _COMMON_PREFIXES
+                if sum(prefix.match(line) is not None for line in sample) > 0.8 * len(sample)
+            ),
+            None,
+        )
+        # Under three lines are too few to prove a common prefix, unless it is a timestamp, which users do not type.
+        if common is None or (len(sample) < 3 and common not in _COMMON_PREFIXES[:2]):
+            break
+        text = common.sub("", text)
+    return text
+
+
+def strip_line_prefixes(line: str, is_known: Callable[[str], bool]) -> str:
+    """Strip prefixes from ``line``, one at a time, until the predicate ``is_known`` accepts the rest.
+
+    If it never does, return the line with only its surrounding whitespace removed.
+    """
+    stripped = rest = line.strip()
+    for _ in range(MAX_PREFIXES + 1):
+        if is_known(rest):
+            return rest
+        match = _LINE_PREFIX_PATTERN.match(rest)
+        if match is None:
+            break
+        rest = rest[match.end() :].rstrip(" |`")
+    return stripped
+
+
+def leading_timestamp(line: str) -> float | None:
+    """Return the leading timestamp of ``line`` (``kubectl logs --timestamps``, ``ts``) as Unix time, or None."""
+    match = re.match(rf"\s*(?:>\s?)?{_TIMESTAMP_PATTERN}\s", line)
+    return parse_timestamp(f"{match['date']}T{match['clock']}{match['zone'] or 'Z'}") if match is not None else None
+
+
+def parse_timestamp(text: str) -> float | None:
+    """Convert an RFC 3339 time or common ``date`` output to Unix time. Return None for other text."""
+    text = text.strip()
+    if re.fullmatch(r"[0-9]{9,11}", text):
+        return float(text)
+    try:
+        parsed = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        return (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
+    except ValueError:
+        pass
+    # Accept only UTC, because other time zone abbreviations are ambiguous.
+    words = text.split()
+    if "UTC" not in words and "GMT" not in words:
+        return None
+    rest = " ".join(word for word in words if word not in ("UTC", "GMT"))
+    clock = "%I:%M:%S %p" if "AM" in words or "PM" in words else "%H:%M:%S"
+    for form in (f"%a %b %d {clock} %Y", f"%a %d %b %Y {clock}"):
+        try:
+            return datetime.strptime(rest, form).replace(tzinfo=UTC).timestamp()
+        except ValueError:
+            continue
+    return None
+
+
+def without_uncertain_origin(section: CommandSection, command: ParsedCommand) -> ParsedCommand:
+    """Return ``command`` without its pod or host, if the output in ``section`` may come from another one."""
+    if is_loop(section.command) or _has_several_targets(section, command):
+        return replace(command, pod="", host="")
+    if _leaves_host(section.command, command.program):
+        return replace(command, host="")
+    return command
+
+
+def _has_several_targets(section: CommandSection, first: ParsedCommand) -> bool:
+    """Check whether a later command on the same line runs in another pod or on another host than the ``first``."""
+    for text in _SEPARATOR.split(section.command)[1:]:
+        if _SSH.search(text) or _EXEC.search(text):
+            later = parse_command(replace(section, command=text))
+            if (later.pod, later.host) != (first.pod, first.host):
+                return True
+    return False
+
+
+def _leaves_host(text: str, program: str) -> bool:
+    """Check whether a command queries another machine than the host in its prompt, or the target of its first ssh."""
+    known_logins = 1 if program == "ssh" else 0
+    if len(_SSH.findall(text)) > known_logins or _KUBECTL.search(text):
+        return True
+    # An alias can hide kubectl, so an exec is local only if it uses a container runtime.
+    return _EXEC.search(text) is not None and _CONTAINER_RUNTIME.search(text) is None

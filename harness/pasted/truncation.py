@@ -12,12 +12,12 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 from typing import NamedTuple
 
-from harness.migrations.cluster_files import is_unmarked_collection_truncated
-from harness.pasted._collections import END_MARKER, HEADER_START, UnwrappedText, unwrap
+from harness.migrations import is_unmarked_collection_truncated
+from harness.pasted.caveats import Unread
 from harness.pasted.command_effects import changed_parts
-from harness.pasted.merge import Unread
 from harness.pasted.node_files import HEADING
 from harness.pasted.transcript import CommandSection, InputLocation, Text, split_sections
+from harness.pasted.unwrap import END_MARKER, HEADER_START, UnwrappedText, unwrap
 
 _SCRIPT_COMMAND = re.compile(r"date -u \+|kubectl (?:version|get|-n \S+ (?:exec|logs|get pod)) |kubectl version$")
 

@@ -11,7 +11,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Node, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import steps
-from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.repair import assess_damage

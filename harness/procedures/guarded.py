@@ -19,15 +19,20 @@ from functools import partial
 
 from harness.cluster import ClusterView, Database
 from harness.cluster.preflight import Check
+from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.diagnosis.conditions.non_members import is_possible_second_cluster
 from harness.procedures.diagnosis.stray_servers import find_possible_holders
-from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
-from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.membership import (
+    PlanOptions,
+    plan_addition,
+    plan_readdress,
+    plan_removal,
+    plan_replacement,
+    plan_retirement,
+)
+from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan
-from harness.procedures.planning.order_steps import BRAKE
-from harness.procedures.readdress import plan_readdress
-from harness.procedures.remedies import RemedyFinder
-from harness.procedures.retire import plan_retirement
+from harness.procedures.planning.order.to_steps import BRAKE
 
 __all__ = ["BRAKE", "PlanOptions", "add", "readdress", "remove", "replace", "retire"]
 

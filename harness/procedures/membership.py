@@ -1,11 +1,20 @@
-"""Build the plans of ovnswap's own (guarded) procedure, which remove, add or replace a member.
+"""Build the plans of ovnswap's own (guarded) procedure, which remove, add, replace, readdress or retire a member.
 
-If a check blocks one of these plans, it may have no suggested fix yet. :mod:`harness.procedures.remedies` finds fixes
-by building candidate plans with this module, so calling it from here would be circular. For library users,
+If a check blocks one of these plans, it may have no suggested fix yet. :mod:`harness.procedures.advice.search` finds
+fixes by building candidate plans with this module, so calling it from here would be circular. For library users,
 :mod:`harness.procedures.guarded` combines the two.
 
-This module decides whether there is work to do, and assembles the steps. ``planning/order_search.py`` decides their
-order, and ``planning/change`` has the preflight checks and the notes.
+This module decides whether there is work to do, and assembles the steps. ``planning/order`` decides their order,
+``planning/change.py`` has the preflight checks, and ``planning/change_notes.py`` has the notes.
+
+A node that an incomplete change has kicked can still have a pod, which keeps restarting with files that record the
+kick. The node can join again only after the pod is gone and the files are cleared.
+
+A member whose node has a new IP address is readdressed by removing the old server and adding a new one.
+
+A retirement removes a node from ovn-central, and then from Kubernetes as described in Kube-OVN's "Delete Work Node".
+That procedure is intended for worker nodes. If it ran while the node was still a member, both databases would keep a
+member that never returns.
 """
 
 from __future__ import annotations
@@ -13,45 +22,35 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from harness.cluster import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    Fact,
-    Node,
-    Pod,
-    health,
-    placement,
-    preflight,
-)
-from harness.cluster.addresses import split_list
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement, preflight
+from harness.cluster.addresses import is_ip, split_list
+from harness.cluster.client_lists import omit_deferrable
 from harness.cluster.health import margin
-from harness.cluster.ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.saved_fields import is_min_ready_overridden
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import steps
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.diagnosis.stray_servers import find_orphaned_members
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.planning.change.checks import check_change
-from harness.procedures.planning.change.kicked_node import build_release_steps
-from harness.procedures.planning.change.nodes import Change, find_spare_name
-from harness.procedures.planning.change.notes import (
+from harness.procedures.planning.change import Change, check_change, find_spare_name
+from harness.procedures.planning.change_notes import (
     build_node_notes,
+    build_transfer_notes,
     compare_orders,
     explain_order,
     warn_about_small_cluster,
 )
-from harness.procedures.planning.client_updates import schedule_updates
-from harness.procedures.planning.controller_restart import add_controller_restart
-from harness.procedures.planning.order_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
-from harness.procedures.planning.transfer_notes import build_transfer_notes
+from harness.procedures.planning.client_updates import add_controller_restart, schedule_updates
+from harness.procedures.planning.order.to_steps import ChosenOrder, StepBuilder, build_pause_steps, choose_order
 from harness.procedures.planning.validation import NO_ORDER, validate_plan
-from harness.procedures.steps import Step
+from harness.procedures.steps import DrainNode, ForgetNode, RemoveChassis, Step, StopMachine
 from harness.procedures.steps.clients import build_monitor_move
 from harness.util.phrases import count_noun
+
+CONTROL_PLANE_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 
 
 @dataclass(frozen=True, slots=True)
@@ -417,3 +416,84 @@ def _has_incomplete_change(view: ClusterView) -> bool:
         return False
     workload = lookup.require_central(view)
     return workload.paused or workload.replicas != len(lookup.read_node_ips(view)) or is_min_ready_overridden(workload)
+
+
+def build_release_steps(view: ClusterView, node: Node | None) -> list[Step]:
+    """Return the steps that take the pod off ``node`` if it is such a node, or else no steps."""
+    if node is None or not node.ready or not (view.knows(Fact.NODE_IPS) and view.knows(Fact.LABELLED)):
+        return []
+    pod = view.central_pod(node.name)
+    if pod is None or not pod.active or node.address not in split_list(pod.env.get("NODE_IPS", "")):
+        return []
+    # If NODE_IPS still lists the node, another client has kicked it, and would kick it again.
+    members = health.all_member_hosts(view)
+    if node.address in view.node_ips or not members or node.address in members:
+        return []
+    # With the label, Kubernetes would start another pod there before the files are cleared.
+    unlabel = [steps.Unlabel(node.name, view.label[0])] if node in view.labelled() else []
+    return [*unlabel, steps.DeletePod(node.name, node.address)]
+
+
+def plan_readdress(view: ClusterView, name: str, options: PlanOptions) -> Plan:
+    """Return a plan that replaces the previous address of ``name`` with its current address.
+
+    Raft binds a server to the address that it joined with (see ovsdb(7)), so the node's files cannot be reused.
+
+    Raise :class:`harness.errors.NothingToDo` if the node is already a member at its current address. Raise
+    :class:`BadInput` if no previous address is found and the node is neither labeled nor a member.
+    """
+    node = lookup.find_node(view, name)
+    # The previous address belongs to a member without a node. If there are several, pair them in order with the nodes
+    # that run ovn-central but are not members. After an interrupted run, the address may remain only in NODE_IPS.
+    members, non_members = find_orphaned_members(view)
+    old = next(
+        (member.host for member, non_member in zip(members, non_members, strict=False) if non_member.name == node.name),
+        "",
+    )
+    if not old and not lookup.is_member(view, node):
+        candidates = {
+            *(source.host for source in members),
+            *(source for source in lookup.read_node_ips(view) if view.node_at(source) is None),
+        }
+        old = candidates.pop() if len(candidates) == 1 else ""
+    if old:
+        plan = plan_replacement(view, old, name, options)
+        return replace(plan, order=f"the address of {name} changed from {old} to {node.address}: {plan.order}")
+    if node in view.labelled() or lookup.is_member(view, node):
+        return plan_addition(view, name, options)
+    seen = f"{name} is not a member, and no previous address was found for it"
+    raise BadInput(seen, todo=f"to add it as a new member, run ovnswap plan add {name}")
+
+
+def plan_retirement(view: ClusterView, name: str, options: PlanOptions) -> Plan:
+    """Return the remaining steps to remove ``name`` from ovn-central and from Kubernetes.
+
+    Raise :class:`NothingToDo` if the node does not exist.
+    """
+    if not is_ip(name) and view.node(name) is None:
+        todo = "if its Node was deleted while it was a member, specify its IP address instead"
+        raise NothingToDo(f"node {name} not found", todo=todo, kind=lookup.LookupFailure.NODE_NOT_FOUND)
+    node = lookup.find_old_node(view, name)
+    try:
+        plan = plan_removal(view, name, replace(options, forgotten=True))
+        order = f"{plan.order}; then remove {node.name} from Kubernetes"
+    except NothingToDo:
+        plan = Plan(ProcedureName.GUARDED, PlanVerb.REMOVE, lookup.to_target(node), None, ())
+        order = f"{node.name} is not a member of either database, so only remove it from Kubernetes"
+    steps: list[Step] = [RemoveChassis(node.name)]
+    if lookup.has_node_object(view, node):
+        steps = [
+            DrainNode(node.name, node.address),
+            StopMachine(node.name, node.address, view.directory),
+            *steps,
+            ForgetNode(node.name, node.address),
+        ]
+    notes = list(plan.notes)
+    if any(key in node.labels for key in CONTROL_PLANE_LABELS):
+        notes.append(
+            f"{node.name} is a control plane node. Also remove its etcd member, following your installer's "
+            "documentation"
+        )
+    if not node.ready:
+        notes.append(f"{node.name} is not Ready. Keep it powered off, or remove Kube-OVN's files before it reconnects")
+    return replace(plan, steps=(*plan.steps, *steps), order=order, notes=tuple(notes))

@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import host_of
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.errors import BadInput
 from harness.executor import Executor, Reply
 from harness.procedures import steps

@@ -1,12 +1,17 @@
-"""The plan: a procedure applied to a specific cluster and node, as data that can be printed, saved and run."""
+"""The plan: a procedure applied to a specific cluster and node, as data that can be printed, saved and run.
+
+A plan is saved as JSON or YAML. Its fingerprint identifies the cluster by its UID, its Raft cluster IDs and its server
+IDs. Its tasks are the notes that ask for work which a run does not do.
+"""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from enum import Enum
 from typing import Any
 
 from harness.cluster import DATABASES, ClusterView, Database, Versions, Workload, health
@@ -14,11 +19,9 @@ from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast
 from harness.cluster.preflight import Check
 from harness.cluster.procedure_names import ProcedureName
-from harness.errors import BadInput
-from harness.migrations.plans import upgrade_plan
+from harness.errors import BadInput, parsing_file
+from harness.migrations import upgrade_plan
 from harness.procedures.custom.roll_arguments import complete_roll_steps
-from harness.procedures.notes.timing import TIMINGS_KEY, NoteTiming, Task, parse_tasks, serialize_tasks
-from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.safe_points import (
     ListHazard,
     find_complete_steps,
@@ -43,6 +46,8 @@ _RUN_AS_WRITTEN = (
     *(ProcedureName.DOCUMENTED, ProcedureName.CARELESS, ProcedureName.RUNBOOK, ProcedureName.SCRIPT),
     *("typed by hand", "control"),  # A known failure from the corpus, and a control run.
 )
+
+TIMINGS_KEY = "installerNotes"
 
 
 def is_run_as_written(procedure: str) -> bool:
@@ -404,3 +409,116 @@ def _validate_value(name: str, value: Any, template: Any) -> None:
             )
         for key, part in value.items():
             _validate_value(name, part, template[key])
+
+
+def plan_from_text(text: str, source: str = "the input") -> Plan:
+    """Read a plan that was saved as JSON or YAML. Raises :class:`BadInput`, naming ``source``, if it is invalid."""
+    with parsing_file(source):
+        return load(to_json(text), source)
+
+
+def to_json(text: str) -> str:
+    """Convert a YAML plan to JSON, and return any other text unchanged. Raises ValueError for invalid YAML."""
+    lines = (line for line in text[:10_000].splitlines() if line and not line.startswith(("#", "%", "---")))
+    if re.match(r"apiVersion: *[\"']?ovnswap/", next(lines, "")) is None:
+        return text
+    import yaml  # Imported late because it is slow to load.
+
+    from harness.util import yaml_loader
+
+    try:
+        return json.dumps(yaml_loader.load(re.sub(r"\n---\s*\Z", "\n", text)))
+    except yaml.YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        raise ValueError(f"invalid YAML{f' at line {mark.line + 1}' if mark else ''}") from None
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterFingerprint:
+    """The identity of a cluster.
+
+    Attributes:
+        clusters: The Raft cluster ID of each database.
+        servers: The first four digits of each server ID, by database and address.
+        uid: The UID of the kube-system namespace, or "" if the cluster is known only from pasted output.
+    """
+
+    clusters: Mapping[str, str]
+    servers: Mapping[str, Mapping[str, str]]
+    uid: str = ""
+
+    @classmethod
+    def from_view(cls, view: ClusterView, uid: str = "") -> ClusterFingerprint:
+        """Return the identity of the cluster in ``view``, omitting unknown or conflicting cluster IDs."""
+        clusters: dict[str, str] = {}
+        servers: dict[str, dict[str, str]] = {}
+        for database in DATABASES:
+            ids = {status.cluster_id for _, status in view.statuses(database) if status.cluster_id}
+            clusters |= {database.value: ids.pop()} if len(ids) == 1 else {}
+            servers[database.value] = {entry.address: entry.sid4 for entry in health.members(view, database)}
+        return cls(clusters, servers, uid)
+
+    def describe_cluster_id_change(self, view: ClusterView) -> str:
+        """Describe a cluster ID that differs in ``view``, or return "" if there is none. Server IDs are ignored."""
+        current = ClusterFingerprint.from_view(view).clusters
+        changed = [name for name, known in self.clusters.items() if current.get(name, known) != known]
+        return (
+            f"the cluster ID of {changed[0]} is {current[changed[0]]}, but {self.clusters[changed[0]]} was expected"
+            if changed
+            else ""
+        )
+
+    def describe_difference(self, view: ClusterView, uid: str = "") -> str:
+        """Describe a UID, cluster ID or server ID that differs from this fingerprint, or return "" if there is none."""
+        current = ClusterFingerprint.from_view(view)
+        if self.uid and uid and self.uid != uid:
+            return f"the plan is for cluster {self.uid}, but this cluster is {uid}"
+        if other := self.describe_cluster_id_change(view):
+            return other
+        for name, known_servers in self.servers.items():
+            for address, sid in known_servers.items():
+                if (server := current.servers.get(name, {}).get(address, sid)) != sid:
+                    return f"the {name} server at {address} has the ID {server}, but the plan expects {sid}"
+        return ""
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the fingerprint as JSON-compatible data."""
+        ids = {"clusters": dict(self.clusters), "servers": {name: dict(ids) for name, ids in self.servers.items()}}
+        return {**ids, **({"uid": self.uid} if self.uid else {})}
+
+    @classmethod
+    def from_dict(cls, data: Mapping[str, Any]) -> ClusterFingerprint:
+        """Parse the output of :meth:`as_dict`. Raise TypeError, KeyError or AttributeError for invalid data."""
+        servers = {name: dict(ids) for name, ids in data["servers"].items()}
+        return cls(dict(data["clusters"]), servers, str(data.get("uid", "")))
+
+
+class NoteTiming(Enum):
+    """The time, relative to the run, at which the operator must act on a note."""
+
+    BEFORE = "before"
+    AFTER = "after"
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A note that the operator must act on before or after the run."""
+
+    text: str
+    timing: NoteTiming
+
+
+def select_tasks(tasks: Iterable[Task], timing: NoteTiming) -> list[str]:
+    """Return the text of each task that has ``timing``."""
+    return [task.text for task in tasks if task.timing is timing]
+
+
+def serialize_tasks(tasks: Sequence[Task]) -> dict[str, dict[str, list[str]]]:
+    """Return the JSON field that groups ``tasks`` by their timing, or no field if there are none."""
+    return {TIMINGS_KEY: {timing.value: select_tasks(tasks, timing) for timing in NoteTiming}} if tasks else {}
+
+
+def parse_tasks(notes: Iterable[str], groups: Mapping[str, Sequence[str]]) -> tuple[Task, ...]:
+    """Return the ``notes`` of a saved plan that :func:`serialize_tasks` has also stored in ``groups``."""
+    timings = {note: timing for timing in NoteTiming for note in groups.get(timing.value, ())}
+    return tuple(Task(note, timings[note]) for note in notes if note in timings)

@@ -13,23 +13,22 @@ from harness.cluster.backups.restore_records import find_unfinished_restore
 from harness.cluster.database_copy import FileInspector
 from harness.cluster.procedure_names import PlanVerb
 from harness.errors import NothingToDo
-from harness.procedures.notes.outage import add_stop_notes
+from harness.procedures.notes import add_stop_notes
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.recovery.compaction import add_compaction, is_compaction_unfinished
 from harness.procedures.recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures.recovery.decide import decide
 from harness.procedures.recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
 from harness.procedures.recovery.facts import CopiesAhead, CopyChoice, RecoveryFacts, gather_facts
-from harness.procedures.recovery.final_steps import add_final_steps
+from harness.procedures.recovery.final_steps import add_compaction, add_final_steps, is_compaction_unfinished
 from harness.procedures.recovery.losses import DatabaseLoss
-from harness.procedures.recovery.plan_parts import create_plan
-from harness.procedures.recovery.plans import build_recovery_plan
-from harness.procedures.recovery.standalone_copies import (
+from harness.procedures.recovery.missing_copies import (
     advise_restore,
     describe_standalone_copies,
     find_standalone_copies,
 )
+from harness.procedures.recovery.plan_parts import create_plan
+from harness.procedures.recovery.plans import build_recovery_plan
 from harness.procedures.steps import Scale
 
 __all__ = ["CopiesAhead", "DatabaseLoss", "recover"]

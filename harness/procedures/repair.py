@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Node, Report, health, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.database_copy import FileInspector, all_copies, find_stopped_cluster, inspect_nodes
-from harness.cluster.exec_errors import is_container_stopped
+from harness.cluster.failed_queries import find_failed_queries, is_container_stopped
 from harness.cluster.health import majority
 from harness.cluster.kube_ovn_releases import always_compacts
 from harness.cluster.names import MONITOR
@@ -21,19 +21,18 @@ from harness.cluster.preflight import OK, REFUSED, WARN, Check, FileComparison
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.running_releases import find_central_releases
 from harness.cluster.saved_fields import REPLICAS
-from harness.cluster.unqueried import find_failed_queries
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import diagnosis
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import access, non_members, storage, symptoms, tls
-from harness.procedures.diagnosis.exec_advice import advise_on_failed_exec
+from harness.procedures.diagnosis.conditions.access import advise_on_failed_exec
+from harness.procedures.diagnosis.releases import check_leader_lookup
 from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed
-from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.planning.controller_restart import add_controller_restart
+from harness.procedures.planning.client_updates import add_controller_restart
 from harness.procedures.planning.validation import MENDED, check_quorum_forecast
 from harness.procedures.rules.queries import find_healthy_server, find_stale_entries
 from harness.procedures.rules.repair_healthy import check_other_members, check_removal_keeps_quorum

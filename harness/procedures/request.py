@@ -9,29 +9,33 @@ from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Database
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
+from harness.cluster.client_lists import DEFER_OPTION
 from harness.cluster.database_copy import FileInspector, inspect_nodes
-from harness.cluster.ovs_restart.deferred_lists import DEFER_OPTION
 from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
 from harness.procedures.custom.handover import drop_finished_steps, hand_over, plan_final_steps
-from harness.procedures.custom.pending_steps import PendingSteps
-from harness.procedures.membership import PlanOptions, plan_addition, plan_removal, plan_replacement
-from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.custom.own_steps import PendingSteps
+from harness.procedures.custom.preflight import generate_plan, recheck_stored_plan
+from harness.procedures.custom.python_procedure import ProcedureNotNamed, PythonProcedure
+from harness.procedures.membership import (
+    PlanOptions,
+    plan_addition,
+    plan_readdress,
+    plan_removal,
+    plan_replacement,
+    plan_retirement,
+)
+from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan, Target, is_python_procedure
-from harness.procedures.planning.python_preflight import generate_plan, recheck_stored_plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
-from harness.procedures.planning.step_checks import STALL, find_permanent_refusals
-from harness.procedures.planning.validation import MENDED
-from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
-from harness.procedures.readdress import plan_readdress
+from harness.procedures.planning.validation import MENDED, STALL, find_permanent_refusals
 from harness.procedures.recover import recover
 from harness.procedures.recovery.resume_restore import RESUMED
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.restore import BackupComparer, restore
-from harness.procedures.retire import plan_retirement
 from harness.procedures.steps import (
     RemoveChassis,
     RestartOutdated,

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
-from harness.cluster.backup_file import BackupFile, read_backup
+from harness.cluster.backups.backup_file import BackupFile, read_backup
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.backups.row_difference import RowDifference, TableDifference
 from harness.cluster.database_copy import FileInspector
@@ -23,12 +23,11 @@ from harness.errors import BadInput, OvnswapError, Refused
 from harness.procedures import steps
 from harness.procedures.diagnosis.conditions import size
 from harness.procedures.diagnosis.plan_checks import check_raft_health
-from harness.procedures.notes.outage import add_stop_notes, describe_outage
+from harness.procedures.notes import add_stop_notes, describe_outage
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.recovery.compaction import add_compaction
 from harness.procedures.recovery.facts import is_stopped
-from harness.procedures.recovery.final_steps import add_final_steps
+from harness.procedures.recovery.final_steps import add_compaction, add_final_steps
 from harness.procedures.recovery.plan_parts import check_installation
 from harness.procedures.recovery.resume_restore import plan_remaining_restore
 from harness.procedures.steps import AwaitInOrder, Backup, CompareBackup, RestoreBackup, StageBackup, Step

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.cluster import ClusterView, Fact, Workload, rollout_order
-from harness.cluster.ovs_restart.counting import SWITCH_APPS, SwitchRestarts, is_surging
+from harness.cluster.switches import SWITCH_APPS, SwitchRestarts, is_surging
 from harness.procedures.steps import (
     DeletePods,
     RestartOutdated,

@@ -16,10 +16,10 @@ from typing import Any
 
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.errors import BadInput
-from harness.migrations.project_file import migrate_project_file
+from harness.migrations import migrate_project_file
 from harness.project.find import CONFIG_FILE
 from harness.project.procedure_modules import parse_module
-from harness.runbooks.new_nodes import NODE_NAME_PATTERN, parse_new_nodes
+from harness.runbooks.stated_nodes import NODE_NAME_PATTERN, parse_new_nodes
 from harness.runbooks.stub_rules import parse_stubs
 from harness.util.terminal_text import decode_lenient
 

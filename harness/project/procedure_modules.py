@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.errors import BadInput
+from harness.procedures.custom.python_procedure import VERBS, infer_verb
 from harness.procedures.plan import is_python_procedure
-from harness.procedures.python_procedure import VERBS, infer_verb
-from harness.util.bounded_read import MIB, read_bounded
+from harness.util.files import MIB, read_bounded
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.spec import TODAY, ClusterSpec
-from harness.cluster.version_overrides import override_versions
+from harness.cluster.spec import TODAY, ClusterSpec, override_versions
 from harness.errors import BadInput
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE

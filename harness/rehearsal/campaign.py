@@ -17,18 +17,17 @@ from itertools import chain, islice, takewhile
 from harness import executors
 from harness.cluster import ClusterView
 from harness.cluster.faults import FaultKind
-from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import SwitchRestarts
 from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal import verdict as rehearsal_verdict
-from harness.rehearsal._confirmation import Confirmations
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.determinism import DeterminismCheck
+from harness.rehearsal.determinism import Confirmations, DeterminismCheck
 from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
 from harness.rehearsal.exposure import Exposure, measure_exposure
 from harness.rehearsal.faults import catalogue
@@ -40,9 +39,8 @@ from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
+from harness.rehearsal.statistics import FailureGroup, RehearsalTally, Stall, fault_step_combinations
 from harness.rehearsal.worker_pool import WorkerKilled
-from harness.rehearsal.worst_stalls import Stall
 from harness.util.durations import format_rough_duration
 from harness.util.signals import Halted, StopFlag, allow_interruption
 

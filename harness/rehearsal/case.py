@@ -1,6 +1,9 @@
 """The description of one run: the procedure, the cluster, and the faults with their injection points.
 
 A case is small and contains only plain values, so it can be sent to a worker, shrunk and printed as a command line.
+
+A case can execute the text of an exported plan instead of the plan's steps. :class:`Export` is the interface for that.
+The implementation needs the lab's shell, so it is in :mod:`harness.runbooks.execution`.
 """
 
 from __future__ import annotations
@@ -9,15 +12,40 @@ import json
 import re
 from dataclasses import dataclass, field, replace
 from enum import Enum
+from typing import Protocol
 
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
+from harness.executor import LabExecutor
 from harness.procedures.request import PlanRequest
-from harness.rehearsal.export import Export
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import NODE_ROLES
+from harness.runner.runner import ProgressCallback
+from harness.runner.session import AttemptResult, ObservedExecutor
 from harness.tape import Edit, ScheduleSource, Tape, Turn
+
+
+class ExportOperator(Protocol):
+    """A simulated operator who follows one export on one lab."""
+
+    @property
+    def resume_command(self) -> str:
+        """The command that continues the export after a stop, or "" if the operator must use ovnswap instead."""
+
+    def attempt(self, session: ObservedExecutor, watch: ProgressCallback, pace: float) -> AttemptResult:
+        """Execute the text from where the previous attempt stopped. ``pace`` is the pause between steps, in seconds."""
+
+
+class Export(Protocol):
+    """An exported script or runbook. It must be hashable and picklable, because it is part of a case."""
+
+    @property
+    def name(self) -> str:
+        """The name of the file."""
+
+    def create_operator(self, lab: LabExecutor) -> ExportOperator:
+        """Return an operator for ``lab``, which is in its initial state."""
 
 
 class Position(Enum):

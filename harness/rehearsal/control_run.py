@@ -42,8 +42,8 @@ from itertools import product
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.faults import FAULT_PROPERTIES
+from harness.cluster.problems import QUOTED_ERROR
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.symptom import QUOTED_ERROR
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.invariants.base import (
@@ -55,8 +55,9 @@ from harness.invariants.base import (
 )
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import AwaitInOrder, FoundCluster, PauseRollout, ResumeRollout, SetMinReadySeconds
-from harness.rehearsal import _control_cases, single_run
-from harness.rehearsal._control_cases import (
+from harness.rehearsal import control_cases, single_run
+from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.control_cases import (
     create_case_with_newer_first_pod,
     create_case_with_plain_joins,
     create_case_with_plain_kick,
@@ -66,15 +67,14 @@ from harness.rehearsal._control_cases import (
     move_fault_after_last_step,
     move_fault_into_transfer,
 )
-from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue
-from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
-from harness.rehearsal.old_files import faulty_nodes
+from harness.rehearsal.faults.catalogue import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.faults.initial import faulty_nodes
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import classify_problem, normalize_reason, violated_invariants
 from harness.rehearsal.verdict import Verdict
 
-READ_ONLY_PLAN = _control_cases.READ_ONLY_PLAN
+READ_ONLY_PLAN = control_cases.READ_ONLY_PLAN
 CONTROL_RUN_VARIANTS: tuple[tuple[int | None, bool], ...] = ((None, False), (None, True), (1, False), (1, True))
 """The variants in which each control run is tried, as (random seed, whether a member other than the first leads)."""
 _LATE_FAULT_SEEDS = (1, 2, 3)

@@ -23,12 +23,12 @@ from typing import Any
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.migrations.corpus import upgrade_corpus_entry
+from harness.migrations import upgrade_corpus_entry
 from harness.procedures.plan import Plan, Target, parse_versions
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import from_dict
 from harness.rehearsal.case import Case, PlannedFault
-from harness.util.bounded_read import MIB, read_bounded
+from harness.util.files import MIB, read_bounded
 
 FORMAT_VERSION = 2
 """The file format version. Increment it when the meaning of a field changes."""

@@ -1,6 +1,8 @@
 """Check that rehearsals are deterministic by repeating every failure and a sample of passes in new processes.
 
 Each new process has a different hash seed, and so a different set iteration order, unless PYTHONHASHSEED is set.
+
+Each failure that a rehearsal reports is also confirmed in a fresh run, as its replay command would run it.
 """
 
 from __future__ import annotations
@@ -9,11 +11,13 @@ import hashlib
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.statistics import failure_key
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import StopPredicate, WorkerKilled
 
 PASSED_RUN_SAMPLE = 100
@@ -112,3 +116,38 @@ def rerun(
     return len(summaries), tuple(
         NondeterministicRun(result.case, first_digests[result.case], result.digest) for result in differing
     )
+
+
+class Confirmations:
+    """The fresh runs of one rehearsal.
+
+    A report shows the shortest run of each distinct failure, so only a new failure or a shorter run is repeated.
+    """
+
+    def __init__(self) -> None:
+        self._shortest: dict[tuple[Verdict, str], int] = {}
+        self._differing: list[NondeterministicRun] = []
+
+    def confirm(self, failed: RunSummary) -> RunSummary:
+        """Return ``failed``, or the result of a fresh run of its case if that result is different."""
+        key = failure_key(failed)
+        if key in self._shortest and self._shortest[key] <= len(failed.story):
+            return failed
+        fresh = single_run.run(failed.case)
+        if (fresh.verdict, fresh.reasons) != (failed.verdict, failed.reasons):
+            self._differing.append(NondeterministicRun(failed.case, failed.digest, fresh.digest))
+            return fresh
+        self._shortest[key] = len(failed.story)
+        return failed
+
+    def add_differences(self, check: DeterminismCheck) -> DeterminismCheck:
+        """Return ``check`` with the unconfirmed failures added. They make the other results unreliable too."""
+        known = {run.case for run in check.differing}
+        added = tuple(run for run in self._differing if run.case not in known)
+        repeated = check.repeated_runs + len(added)
+        return replace(
+            check,
+            selected_runs=max(check.selected_runs, repeated),
+            repeated_runs=repeated,
+            differing=(*check.differing, *added),
+        )

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
-from harness.cluster.lab_versions import select_lab_versions
 from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.running_releases import select_lab_versions
 from harness.cluster.sizes import DatabaseSizes, database_sizes
 from harness.cluster.spec import EXTRA_WORKLOADS, ClusterSpec, with_installation
 from harness.errors import BadInput, Interrupted, OvnswapError, WaitTimeout

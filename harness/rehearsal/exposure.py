@@ -16,10 +16,10 @@ from harness.cluster.runs.commands import require_command_log
 from harness.errors import Inconclusive, Interrupted, StepFailed
 from harness.procedures.request import build_plan
 from harness.rehearsal.case import Case, Position
-from harness.rehearsal.faults.context import LEADER, MEMBER
+from harness.rehearsal.faults.catalogue import LEADER, MEMBER
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.search.tolerance_log import Period, ToleranceLog
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.tolerance import Period, ToleranceLog
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Pace, Progress, Runner
 

@@ -10,8 +10,8 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.control_run import READ_ONLY_PLAN, idle_cluster_case
 from harness.rehearsal.faults import catalogue
+from harness.rehearsal.statistics import Stall
 from harness.rehearsal.verdict import Verdict
-from harness.rehearsal.worst_stalls import Stall
 
 PERMANENT_FAULT_SECONDS = 180.0
 """The simulated seconds for which an idle cluster keeps a fault that does not end by itself.

@@ -1,20 +1,19 @@
-"""Create the lab for a case and put it into the case's initial state."""
+"""Create the lab for a case and put it into the case's initial state, including its leaders."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 
 from harness import executors
-from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import WaitTimeout
-from harness.executor import LabExecutor
+from harness.executor import Capability, LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.procedures.steps import RestartOutdated
 from harness.procedures.steps.kubectl_ko import find_leader_pod, leader_label
-from harness.rehearsal._leaders import place_leaders
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape
@@ -28,6 +27,11 @@ MAX_HANDOVERS = 4
 
 _prepared_specs: dict[int, tuple[object, ...]] = {}
 """The initial state of each lab of a scenario, by the lab's ID. A compiled lab cannot get further attributes."""
+
+_MAX_TRANSFERS = 8
+"""A real leader picks a follower at random, so with three members, each transfer has a chance of one half."""
+
+_TIMEOUT = 300.0
 
 
 def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabExecutor:
@@ -161,3 +165,30 @@ def _has_current_labels(view: ClusterView) -> bool:
         if leader is None or labeled != [leader[0]] or find_leader_pod(view, database) is None:
             return False
     return True
+
+
+def find_leaders(view: ClusterView) -> dict[Database, str]:
+    return {database: pair[0] for database in DATABASES if (pair := view.leader(database)) is not None}
+
+
+def place_leaders(lab: LabExecutor, desired: Mapping[Database, str], *, only_transfers: bool = False) -> bool:
+    """Transfer leadership until the ``desired`` nodes lead, and return whether they do.
+
+    This can fail on real servers, where OVSDB chooses the new leader. ``only_transfers`` gives the simulator the same
+    limitation.
+    """
+    can_choose_leader = Capability.SIMULATED_SERVERS in lab.capabilities and not only_transfers
+    for _ in range(_MAX_TRANSFERS):
+        current = find_leaders(lab.view())
+        if current == desired:
+            return True
+        for database, leader in current.items():
+            if leader == desired[database]:
+                continue
+            if can_choose_leader:
+                lab.choose_leader(desired[database], (database,))
+            else:
+                transfer_for_setup(lab, database, leader)
+        lab.sleep(lab.timing.poll)
+        lab.wait(lambda: not health.all_problems(lab.view()), _TIMEOUT, "leadership to move")
+    return find_leaders(lab.view()) == desired

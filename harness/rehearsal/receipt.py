@@ -10,7 +10,7 @@ from typing import Any, TypeGuard
 from harness import __version__
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.migrations.receipts import migrate_receipt
+from harness.migrations import migrate_receipt
 from harness.procedures.plan import Plan
 from harness.rehearsal.case import Case
 from harness.rehearsal.determinism import DeterminismCheck

@@ -12,8 +12,8 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import History
-from harness.cluster.event_tags import Event, EventKind
-from harness.cluster.runs.pod_stops import PodStop, StopReason
+from harness.cluster.runs.events import Event, EventKind
+from harness.cluster.runs.lab_state import PodStop, StopReason
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RehearsalRun, RunSummary

@@ -17,14 +17,13 @@ from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
-from harness.cluster.event_tags import Event, EventKind
 from harness.cluster.forecast import Standing
-from harness.cluster.ovs_restart.counting import SwitchRestarts
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.recording import Recording
-from harness.cluster.reversible import MEMBERSHIP_VERBS
+from harness.cluster.problems import HealthProblem
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName
+from harness.cluster.runs.events import Event, EventKind
 from harness.cluster.runs.explanation import Explanation
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.runs.recording import Recording
+from harness.cluster.switches import SwitchRestarts
 from harness.errors import BadInput, Interrupted, NothingToDo, Refused, WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants import Violation
@@ -34,18 +33,17 @@ from harness.invariants.base import (
 )
 from harness.invariants.liveness import describe_blocked_ports, describe_missing_writes
 from harness.procedures import mutations
-from harness.procedures.custom.pending_steps import PendingSteps, StepTracker
+from harness.procedures.custom.own_steps import PendingSteps, StepTracker
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps.client_ports import probe_members
-from harness.procedures.steps.file_guard import add_file_damage
+from harness.procedures.rules.client_ports import probe_members
+from harness.procedures.steps.nodes import add_file_damage
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue, partial_heal
-from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, OperatorFault
-from harness.rehearsal.faults.context import FaultContext
+from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS, FaultContext, OperatorFault
+from harness.rehearsal.faults.initial import faulty_nodes
 from harness.rehearsal.faults.injection import DuePredicate, FaultInjector, NoEffect
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.old_files import faulty_nodes
 from harness.rehearsal.timeline import Timeline
 from harness.rehearsal.verdict import (
     CONVERGENCE_TIMEOUT,
@@ -56,9 +54,9 @@ from harness.rehearsal.verdict import (
 )
 from harness.rehearsal.waiver import StallWaiver
 from harness.runner import Pace, Progress
+from harness.runner.evaluation import await_service, await_write
 from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
-from harness.runner.final_write import await_service, await_write
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import ObservedExecutor
 from harness.tape import Edit, Tape

@@ -1,4 +1,10 @@
-"""Aggregate the results of many runs by fault, and keep the shortest trace of each distinct failure."""
+"""Aggregate the results of many runs by fault, and keep the shortest trace of each distinct failure.
+
+Each combination of step and fault type keeps its worst run, in memory that does not grow with the runs. The worst write
+stalls are kept separately for failures and for the actions of another actor. Exempt runs are classified by their
+damage, so that a report can list the worst first. The runs in which a switch restarted without a flow handover,
+although its DaemonSet surges, are collected too.
+"""
 
 from __future__ import annotations
 
@@ -6,27 +12,162 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from enum import Enum
 
 from harness.cluster.addresses import find_addresses
-from harness.cluster.failure_templates import TEMPLATES
+from harness.cluster.problems import QUOTED_ERROR, TEMPLATES
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.symptom import QUOTED_ERROR
-from harness.invariants.base import (
-    Reason,
-    find_invariant_id,
-    find_violation,
-)
-from harness.rehearsal.case import Case
-from harness.rehearsal.cell_results import CellResults, RunResult
-from harness.rehearsal.exempt_damage import ExemptDamage, classify_damage
+from harness.cluster.switches import SwitchRestarts
+from harness.invariants import rate_damage
+from harness.invariants.base import Damage, Reason, find_invariant_id, find_violation
+from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.exposure import FailureCost
+from harness.rehearsal.faults import catalogue
+from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.skipped_handovers import SkippedHandovers
 from harness.rehearsal.verdict import Verdict
-from harness.rehearsal.worst_stalls import Stall, WorstStalls, select_worse
+
+WORST_FIRST = (Verdict.UNSAFE, Verdict.STUCK, Verdict.LAID, Verdict.REFUSED, Verdict.DONE, Verdict.VOID)
+"""The verdicts by severity. ``VOID`` is last, so that a run that tested nothing never hides a result."""
+
+_SINGLE_CLUSTER_PROPERTY = "S15"
 
 FaultStepCombination = tuple[int, str]
 """One combination to test: a step number and a fault name."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunResult:
+    """The result of a run without its event log. ``stall`` is its longest write stall in nb or sb, in seconds."""
+
+    case: Case
+    verdict: Verdict
+    stall: float
+    reason: Reason | None
+
+    @classmethod
+    def from_summary(cls, summary: RunSummary) -> RunResult:
+        # The first reason of an exempt run is the exemption, and the second is the damage.
+        reasons = summary.problems[1:] if summary.verdict is Verdict.LAID else summary.problems
+        return cls(summary.case, summary.verdict, max(summary.stalls), reasons[0] if reasons else None)
+
+    @property
+    def rank(self) -> tuple[int, int, float, str, str]:
+        """The sort key that puts the worst run first: by verdict, then by damage, then by stall."""
+        damage = rate_damage(self.reason) if self.verdict is Verdict.UNSAFE and self.reason else 0
+        # Parallel runs finish in any order, so the case decides a tie.
+        faults = " ".join(map(str, self.case.planned_faults))
+        return WORST_FIRST.index(self.verdict), damage, -self.stall, faults, str(self.case.source)
+
+
+@dataclass(slots=True)
+class CellResults:
+    """The results of one combination of step and fault type.
+
+    ``longest_stall`` leaves out the runs without effect. It can come from another run than ``worst``.
+    """
+
+    worst: RunResult
+    verdicts: Counter[Verdict] = field(default_factory=Counter)
+    longest_stall: float = 0.0
+
+    def add(self, run: RunResult) -> None:
+        self.verdicts[run.verdict] += 1
+        if run.verdict is not Verdict.VOID:
+            self.longest_stall = max(self.longest_stall, run.stall)
+        if run.rank < self.worst.rank:
+            self.worst = run
+
+
+class ExemptDamage(Enum):
+    """The kinds of damage, with the worst first. The values are their descriptions."""
+
+    SPLIT_BRAIN = "split brain"
+    DATA = "possible data loss"
+    QUORUM = "quorum loss"
+    OTHER = "an unhealthy cluster"
+
+
+def classify_damage(summary: RunSummary) -> ExemptDamage:
+    """Return the worst damage of the exempt run ``summary``."""
+    reasons = summary.problems[1:]  # The first reason is the exemption.
+    if _SINGLE_CLUSTER_PROPERTY in map(find_invariant_id, reasons):
+        return ExemptDamage.SPLIT_BRAIN
+    ratings = set(map(rate_damage, reasons))
+    if Damage.DATA in ratings:
+        return ExemptDamage.DATA
+    if Damage.QUORUM in ratings or summary.ends_without_quorum:
+        return ExemptDamage.QUORUM
+    return ExemptDamage.OTHER
+
+
+@dataclass(slots=True)
+class SkippedHandovers:
+    """The number of runs that skipped a flow handover, and the faults of the simplest such run."""
+
+    runs: int = 0
+    faults: tuple[PlannedFault, ...] = ()
+
+    def add(self, restarts: SwitchRestarts | None, faults: tuple[PlannedFault, ...] = ()) -> None:
+        """Add the measurement of a run in which ``faults`` were injected."""
+        if restarts is None or not restarts.skipped_handovers:
+            return
+        # Parallel runs finish in any order, so break ties by the faults themselves.
+        if not self.runs or (len(faults), str(faults)) < (len(self.faults), str(self.faults)):
+            self.faults = faults
+        self.runs += 1
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """The longest write stall of one run, in nb or sb.
+
+    ``needs_repair`` is true if quorum or the writes did not return by themselves. The lab then ended the stall by
+    undoing a permanent fault or by ending the run, so ``seconds`` is only a lower bound. ``needs_rerun`` is true if the
+    stall ended only after the simulated operator had rerun the command.
+    """
+
+    seconds: float
+    case: Case
+    needs_repair: bool = False
+    needs_rerun: bool = False
+
+    @classmethod
+    def from_summary(cls, summary: RunSummary) -> Stall:
+        needs_repair = summary.ends_without_quorum or summary.stalls_until_repair
+        return cls(max(summary.stalls), summary.case, needs_repair=needs_repair, needs_rerun=summary.stalls_until_rerun)
+
+    @property
+    def rank(self) -> tuple[bool, float, str, str]:
+        """The sort key that puts the worst stall last."""
+        # Parallel runs finish in any order, so the case decides a tie.
+        return self.needs_repair, self.seconds, " ".join(map(str, self.case.planned_faults)), str(self.case.source)
+
+
+@dataclass(slots=True)
+class WorstStalls:
+    """The worst stall of the runs in which another actor interfered, and the worst of all other runs with faults."""
+
+    with_fault: Stall | None = None
+    with_other_actor: Stall | None = None
+
+    def add(self, summary: RunSummary) -> None:
+        """Consider the run, unless it is exempt or its fault had no effect. Reports list exempt runs as risks."""
+        if not summary.case.planned_faults or summary.verdict in (Verdict.LAID, Verdict.VOID):
+            return
+        stall = Stall.from_summary(summary)
+        if any(
+            catalogue.get_fault(fault.fault_name).interference is not Interference.NONE
+            for fault in summary.case.planned_faults
+        ):
+            self.with_other_actor = select_worse(self.with_other_actor, stall)
+        else:
+            self.with_fault = select_worse(self.with_fault, stall)
+
+
+def select_worse(previous: Stall | None, stall: Stall) -> Stall:
+    """Return the worse of two stalls."""
+    return stall if previous is None or stall.rank > previous.rank else previous
 
 
 def fault_step_combinations(cases: Iterable[Case]) -> frozenset[FaultStepCombination]:
@@ -234,7 +375,7 @@ def normalize_reason(reason: str, nodes: Collection[str] = ()) -> str:
     ``nodes`` has the names of the cluster's nodes. The lab's default names are always recognized.
 
     Server IDs and pod names are only recognized in the forms ``server ID`` and ``pod NAME``. A message with other
-    varying details needs a template in :mod:`harness.cluster.failure_templates`.
+    varying details needs a template in :mod:`harness.cluster.problems`.
     """
     for name in sorted(nodes, key=len, reverse=True):
         reason = re.sub(rf"(?<![\w.-]){re.escape(name)}(?![\w-])", "NODE", reason)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.event_tags import Event, EventKind, StepReference
-from harness.cluster.recording import MarkKind
-from harness.cluster.runs.actual_state import with_lab_reports
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.cluster.runs.events import Event, EventKind, StepReference
+from harness.cluster.runs.lab_state import with_lab_reports
+from harness.cluster.runs.recording import MarkKind
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.runner import Progress
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import Observer

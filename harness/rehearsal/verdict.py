@@ -11,25 +11,23 @@ from harness.cluster import DATABASES, ClusterView
 from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.reversible import MEMBERSHIP_VERBS
-from harness.cluster.runs.symptom import QUOTED_ERROR, HealthProblem, Symptom
+from harness.cluster.problems import QUOTED_ERROR, HealthProblem, Symptom
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName
 from harness.errors import BadInput, NothingToDo, WaitTimeout
 from harness.executor import Capability, LabExecutor
-from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation
+from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation, rate_damage
 from harness.invariants.base import (
     Reason,
     RunNote,
     find_violation,
 )
-from harness.invariants.damage import rate_damage
-from harness.invariants.write_outage import WriteOutage
+from harness.invariants.liveness import WriteOutage
 from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
 from harness.rehearsal.case import Case
 from harness.rehearsal.faults import partial_heal
-from harness.rehearsal.old_files import faulty_nodes
+from harness.rehearsal.faults.initial import faulty_nodes
 from harness.runner.evaluation import NO_STALL_LIMIT, Evaluation, StallLimit, evaluate_run
 from harness.runner.session import Observer, check_files, end_state, last_copies
 

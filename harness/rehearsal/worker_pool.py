@@ -1,6 +1,8 @@
 """Run cases in worker processes or on any ``concurrent.futures`` executor, until they are done or time runs out.
 
 Results are returned in the order of the cases, even if a later case finishes first.
+
+With ``--dask``, the cases run on the workers of a Dask cluster.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import BrokenExecutor, Executor, Future, ThreadPoolExecutor, wait
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain, count, islice, takewhile
 from math import inf
@@ -22,10 +24,12 @@ from threading import Thread, current_thread, local, main_thread
 from types import FrameType
 from typing import Any, TypeVar
 
-from harness.errors import OvnswapError, WaitTimeout
+import harness
+from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
+from harness.util import extras
 from harness.util.signals import CLEANUP_TIMEOUT, GRACE_SECONDS, STOP_SIGNALS, Halted, allow_interruption, raise_halted
 
 A = TypeVar("A")
@@ -44,6 +48,11 @@ EXTERNAL_QUEUE_DEPTH = 2000
 """The number of batches queued on an external executor, which may have a thousand workers."""
 STOP_POLL_SECONDS = 0.2
 """The interval in seconds between checks for a stop request."""
+
+CONNECT_TIMEOUT = 10.0
+"""The timeout in seconds for connecting to the scheduler."""
+_BATCHES_PER_THREAD = 3
+"""The number of batches that are queued for each worker thread. Results are read in order, so one would idle it."""
 
 
 def never() -> bool:
@@ -370,3 +379,35 @@ def _worker_main(pipe: Connection) -> None:
             with suppress(Halted), allow_interruption():
                 outcome = act(*items)
             pipe.send(outcome)
+
+
+@contextmanager
+def connect_workers(address: str) -> Iterator[Executor]:
+    """Connect to the Dask scheduler at ``address`` and yield an executor for its workers.
+
+    Raises :class:`BadInput` if Dask is missing, the scheduler is unreachable or has no workers, or a worker lacks this
+    version of ovnswap.
+    """
+    try:
+        from distributed import Client
+    except ImportError:
+        raise BadInput(
+            "--dask requires the Python package 'distributed'", todo=extras.install_command("cluster")
+        ) from None
+    try:
+        client = Client(address, timeout=CONNECT_TIMEOUT, set_as_default=False)
+    except (OSError, ValueError) as error:
+        problem = f"failed to connect to the Dask scheduler at {address}: {error}"
+        raise BadInput(problem, todo="check the address, which has the form tcp://HOST:8786") from None
+    with client:
+        versions = client.run(_version, on_error="return")
+        mismatched = {worker: version for worker, version in versions.items() if version != harness.__version__}
+        if mismatched or not versions:
+            worker, version = next(iter(mismatched.items()), ("", "the scheduler has no workers"))
+            why = f"{worker}: {version}".removeprefix(": ")
+            raise BadInput(f"the Dask workers at {address} must run ovnswap {harness.__version__}", why=why)
+        yield BoundedExecutor(client.get_executor(pure=False), _BATCHES_PER_THREAD * sum(client.nthreads().values()))
+
+
+def _version() -> str:
+    return harness.__version__

@@ -1,5 +1,6 @@
 """Formatting of cluster status, plans, runs and rehearsals as text, JSON and HTML.
 
-Start with ``text.py`` and ``plan_text.py``. ``page`` renders the HTML reports. The files that an operator runs, such as
-``plan.sh``, are in :mod:`harness.export`.
+Most module names give the subject and then the format, as in ``plan_text.py``. Start with that module and
+``status_text.py``. ``rehearsal`` holds the reports of a rehearsal, and ``page`` renders the HTML reports. The main
+tests are in ``tests/unit/report/test_report.py``.
 """

@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import ClusterView
-from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.reversible import can_roll_back
+from harness.cluster.procedure_names import ProcedureName, can_roll_back
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.steps import CONTROLLER, SetEnv, Step

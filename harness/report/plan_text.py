@@ -9,8 +9,8 @@ from itertools import groupby
 from harness.cluster import CENTRAL, DATABASES, preflight
 from harness.cluster.procedure_names import ProcedureName
 from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.rules.catalogue import Route, describe_unenforced_rules
 from harness.procedures.safe_points import ListHazard
-from harness.procedures.safety_rules import Route, describe_unenforced_rules
 from harness.procedures.steps import (
     CONTROLLER,
     AwaitVoter,
@@ -24,8 +24,9 @@ from harness.procedures.steps import (
     Step,
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
+from harness.report.layout import WIDTH, align_columns, wrap_command, wrap_text
+from harness.report.status_text import describe_checks
 from harness.report.switch_text import LABEL, describe_forecast
-from harness.report.text import align_columns, describe_checks
 from harness.report.wording import (
     NO_QUORUM,
     format_count,
@@ -33,7 +34,6 @@ from harness.report.wording import (
     format_margins,
     subject,
 )
-from harness.report.wrapping import WIDTH, wrap_command, wrap_text
 from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.quoting import clean
 

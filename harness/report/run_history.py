@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import Database
-from harness.cluster.recording import (
+from harness.cluster.runs.recording import (
     Margin,
     MarkKind,
     RecordedAttempt,
@@ -20,8 +20,8 @@ from harness.cluster.recording import (
 )
 from harness.executors import LAB_BACKENDS
 from harness.procedures.steps import from_dict
+from harness.report.layout import align_columns
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun
-from harness.report.text import align_columns
 from harness.util.quoting import clean
 
 Event = Mapping[str, Any]

@@ -1,7 +1,11 @@
-"""Report the progress of a run, as plain lines for logs or as a live terminal display."""
+"""Report the progress of a run, as plain lines for logs or as a live terminal display.
+
+A heartbeat prints a line at regular intervals while an operation has nothing else to report.
+"""
 
 from __future__ import annotations
 
+import threading
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -16,7 +20,6 @@ from rich.text import Text
 
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
-from harness.report.heartbeat import Heartbeat
 from harness.report.wording import format_count, format_margin
 from harness.runner import Progress
 from harness.util.durations import format_clock_with_hours, format_minutes
@@ -26,6 +29,9 @@ STEPS_BEFORE, STEPS_AFTER = 2, 4
 """The number of steps displayed before and after the current one, chosen to fit a small terminal."""
 
 STYLES = {"done": "green", "skipped": "dim", "failed": "bold red", "running": "bold", "to do": "dim"}
+
+HEARTBEAT_INTERVAL = 20.0
+"""The longest time without output, in real seconds."""
 
 
 class Reporter(AbstractContextManager["Reporter"]):
@@ -215,3 +221,39 @@ class LiveReporter(Reporter):
         yield "writes", self._status.writes
         yield "stop", self._status.stop_status()
         yield "log", self._log
+
+
+class Heartbeat:
+    """A context manager that calls ``report`` after each idle interval, with the seconds since the last event.
+
+    It uses a thread, because a single exec can block the operation for minutes.
+    """
+
+    def __init__(self, report: Callable[[float], None]) -> None:
+        self._report = report
+        self._event_at = time.monotonic()
+        self._stop = threading.Event()
+        self._thread: threading.Thread | None = None
+
+    def __enter__(self) -> Heartbeat:
+        self.reset()
+        self._stop.clear()
+        self._thread = threading.Thread(target=self._run, name="heartbeat", daemon=True)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._stop.set()
+        if self._thread is not None:
+            self._thread.join()
+
+    def reset(self) -> None:
+        """Start a new interval, because the operation has reported an event."""
+        self._event_at = time.monotonic()
+
+    def _run(self) -> None:
+        elapsed = 0.0
+        while not self._stop.wait(HEARTBEAT_INTERVAL - elapsed % HEARTBEAT_INTERVAL):
+            elapsed = time.monotonic() - self._event_at
+            if elapsed >= HEARTBEAT_INTERVAL:
+                self._report(elapsed)

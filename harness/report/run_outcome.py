@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cluster import DATABASES, Database, backup_file
+from harness.cluster import DATABASES, Database
+from harness.cluster.backups import backup_file
 from harness.cluster.client_history import History
-from harness.cluster.ovs_restart.counting import SwitchRestarts
-from harness.cluster.recording import MarkKind, RecordedStep
+from harness.cluster.runs.recording import MarkKind, RecordedStep
+from harness.cluster.switches import SwitchRestarts
 from harness.errors import ExitCode, OvnswapError
 from harness.executors import LAB_BACKENDS
-from harness.procedures.notes.timing import NoteTiming, select_tasks
-from harness.procedures.plan import API_VERSION, Plan
+from harness.procedures.plan import API_VERSION, NoteTiming, Plan, select_tasks
 from harness.procedures.steps import Backup
+from harness.procedures.steps.ports import RemoveOutdatedPorts
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
-from harness.report.port_text import format_port_lines, serialize_ports
 from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import StepOutcome
 from harness.runner.unlisted_leader import UnlistedPeriod
 from harness.runner.unplanned_stops import StopCause, UnplannedStop
 from harness.runner.write_probe import ProbeHistory, probe_failure
@@ -375,3 +376,18 @@ def summary_table(lines: Sequence[str]) -> Table:
         n for n, (name, value) in enumerate(rows) if name.isupper() or name == "problem" or NO_QUORUM in value
     )
     return Table("Result", ("", ""), rows, bad)
+
+
+def format_port_lines(plan: Plan, results: Sequence[RecordedStep | StepOutcome]) -> Iterator[str]:
+    """Yield the lines for the summary of a run. There are none if the run did not complete the check."""
+    for step, result in zip(plan.steps, results, strict=False):
+        if isinstance(step, RemoveOutdatedPorts) and result.outcome == "done":
+            yield from (f"ports:   {clean(line)}" for line in result.reply.splitlines())
+
+
+def serialize_ports(results: Sequence[RecordedStep]) -> dict[str, Any]:
+    """Return the key ``ports`` of a run's JSON, or no key if the run did not complete the check."""
+    for result in reversed(results):
+        if result.ports is not None:
+            return {"ports": result.ports}
+    return {}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.cluster.recording import Recording
+from harness.cluster.runs.recording import Recording
 from harness.report.page import DisplayedRecording, Page, ReportRun, render
 
 

@@ -8,16 +8,16 @@ from typing import Any
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, NodeFiles, Workload, health, preflight
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.client_lists import find_deferred
 from harness.cluster.database_copy import all_copies
+from harness.cluster.failed_queries import find_failed_queries, find_unqueried_voters
 from harness.cluster.forecast import Standing
-from harness.cluster.ovs_restart.deferred_lists import find_deferred
 from harness.cluster.preflight import Advice, Check
-from harness.cluster.unqueried import find_failed_queries, find_unqueried_voters
 from harness.cluster.view import DatabaseCopy
+from harness.procedures.advice.search import RemedyFinder, diagnose, needs_remedy
 from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_DELAYED_ROLLOUT
 from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
-from harness.procedures.remedies import RemedyFinder, diagnose, needs_remedy
 from harness.procedures.steps import PauseRollout
 
 

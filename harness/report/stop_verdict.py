@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from harness.cluster.preflight import REFUSED, Check
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report.text import format_checklist, go_conditions
+from harness.report.status_text import format_checklist, go_conditions
 from harness.util.phrases import join_names
 
 

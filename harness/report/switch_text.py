@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from harness.cluster.ovs_restart.counting import SwitchRestarts
+from harness.cluster.switches import SwitchRestarts
 from harness.procedures.switch_forecast import SwitchForecast
 from harness.util.phrases import count_noun
 
 if TYPE_CHECKING:
-    from harness.rehearsal.skipped_handovers import SkippedHandovers
+    from harness.rehearsal.statistics import SkippedHandovers
 
 LABEL = "ovs-ovn"
 _TRAFFIC_LOSS = "a node's pods can lose traffic until ovn-controller has downloaded sb and reinstalled the flows"

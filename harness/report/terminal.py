@@ -1,4 +1,4 @@
-"""Add terminal colors to the output of :mod:`harness.report.text` and :mod:`harness.report.plan_text`.
+"""Add terminal colors to the output of :mod:`harness.report.status_text` and :mod:`harness.report.plan_text`.
 
 Print the results with ``crop=False``. The terminal then wraps long lines itself, so they can be copied intact.
 """
@@ -10,8 +10,8 @@ from collections.abc import Iterable, Sequence
 from rich.console import Group, RenderableType
 from rich.text import Text
 
+from harness.report.layout import wrap_if_prose
 from harness.report.plan_text import StyledLine
-from harness.report.wrapping import wrap_if_prose
 
 _STYLES = {"problem": "bold red", "warning": "yellow", "NOT ": "bold red", "safe to work": "green"}
 _PROBLEM_CELL = (

@@ -11,13 +11,15 @@ from itertools import takewhile
 from operator import eq
 
 from harness.cluster import DATABASES
-from harness.emulator.helm.charts import ChartUpgrade
-from harness.emulator.helm.errors import RejectedByHelm, UnsupportedHelmInput
-from harness.runbooks._helm_commands import read_traced_upgrade
+from harness.emulator.helm.chart import CHART_FILES
+from harness.emulator.helm.command import RejectedByHelm, UnsupportedHelmInput, parse_helm_command
+from harness.emulator.helm.upgrade import ChartUpgrade, read_upgrade
+from harness.emulator.helm.values import SHOWN_VALUES_VARIABLE
 from harness.runbooks.formats.source_file import Heading
 from harness.shell.cmdline import detect
+from harness.shell.cmdline.effects import describe_version_change
 from harness.shell.cmdline.normalize import normalize_command, split_namespace, strip_wrappers
-from harness.shell.cmdline.version_changes import describe_version_change
+from harness.shell.filesystem import NoFile, as_bytes
 from harness.shell.interpreter import Shell
 
 DATABASE_FILE_NAMES = tuple(name for database in DATABASES for name in (database.file, database.header))
@@ -393,3 +395,35 @@ def _describe_expected(argv: list[str]) -> str:
         if is_near
         else "a supported command (see ovnswap explain supported-commands)"
     )
+
+
+def read_traced_upgrade(arguments: list[str], shell: Shell | None) -> ChartUpgrade | None:
+    """Read an upgrade of Kube-OVN that runs in ``shell``. Raise :class:`HelmError` if it cannot be read.
+
+    Return None for another Helm command, or if the member list may be in a file that ``shell`` does not have. Only a
+    run in the lab can check such a command.
+    """
+    command = parse_helm_command(arguments)
+    if not command.upgrades_kube_ovn or command.is_read_only:
+        return None
+    missing = list[str]()
+    chart_files = [f"{command.chart}/{name}" for name in CHART_FILES]
+
+    def read_file(name: str) -> bytes | None:
+        try:
+            if shell is not None:
+                return as_bytes(shell.files.read(name))
+        except NoFile:
+            pass
+        if name in chart_files:
+            return None
+        missing.append(name)
+        return b""
+
+    shown_values = shell.variables.get(SHOWN_VALUES_VARIABLE, "") if shell is not None else ""
+    upgrade = read_upgrade(command, read_file, shown_values)
+    if not missing:
+        return upgrade
+    # A missing file may override the other files, but not the options or the values that the runbook shows.
+    upgrade = read_upgrade(command, lambda name: read_file(name) if name in chart_files else b"", shown_values)
+    return replace(upgrade, keeps_installation=True) if upgrade.addresses else None

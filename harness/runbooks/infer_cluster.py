@@ -16,9 +16,8 @@ from itertools import count, pairwise
 
 from harness.cluster import DATABASES, Database
 from harness.cluster.addresses import is_ip, split_list
-from harness.cluster.duplicate_nodes import find_duplicate_node
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.spec import ClusterSpec, ServerId
+from harness.cluster.spec import ClusterSpec, ServerId, find_duplicate_node
 from harness.runbooks.command_table import RunbookCommand
 from harness.runbooks.name_mapping import ExampleCluster, is_placeholder
 from harness.runbooks.sections import ProcedureSection

@@ -14,7 +14,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.addresses import host_of
 from harness.emulator.change_log import ChangeLog
-from harness.emulator.helm.charts import replace_member_list
+from harness.emulator.helm.upgrade import replace_member_list
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.emulator.operator_shell import (
     CONTAINER_DB_DIRECTORY,
@@ -25,9 +25,7 @@ from harness.emulator.operator_shell import (
     run_to_completion,
 )
 from harness.emulator.stubs import Stub, replace_stubbed_files
-from harness.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
-from harness.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
-from harness.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
+from harness.runbooks.formats.hosts import EVERY_MEMBER, TARGET_NODE
 from harness.runbooks.formats.source_file import (
     PLACEHOLDER_CLOSE,
     PLACEHOLDER_OPEN,
@@ -37,9 +35,10 @@ from harness.runbooks.formats.source_file import (
     encode_placeholders,
 )
 from harness.runbooks.name_mapping import NEW_NODE_PLACEHOLDER, ExampleCluster
+from harness.runbooks.operator_checks import CHANGING_COMMAND, CHECK_ALL_MEMBERS, REMOVES_MEMBER, TOLERATED_ERROR
 from harness.shell.cmdline import bash_grammar
+from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, strip_wrappers
-from harness.shell.cmdline.read_only import is_irrelevant_command
 from harness.shell.errors import Unknown
 from harness.shell.interpreter import Ended, Input, ProgramCall, Shell, ShellProgram, Streams
 from harness.shell.options import parse_options

@@ -8,37 +8,34 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
 from itertools import pairwise, zip_longest
 from pathlib import Path
 
 from harness.cluster import DATABASES, ClusterView, Node
 from harness.cluster.addresses import find_addresses, host_of, is_ip, split_list
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec, ServerId, with_installation
 from harness.emulator.stubs import Stub, get_stubs
 from harness.errors import BadInput
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.steps import Kick, ShowStatus, Step
 from harness.runbooks import infer_cluster
-from harness.runbooks.command_table import (
-    PLUGIN_RESTORE,
-    READ_ONLY_VERBS,
-    UNKNOWN_HOST,
-    ParsedLine,
-    RunbookCommand,
-    UnrecognizedLine,
-    UnsimulatedCommand,
-)
+from harness.runbooks.command_table import PLUGIN_RESTORE, READ_ONLY_VERBS, ParsedLine, RunbookCommand, UnrecognizedLine
 from harness.runbooks.error_tags import ReadFailure
-from harness.runbooks.execution_method import INTERPRETER_METHOD
-from harness.runbooks.formats import exported_plans, markdown, markup, source_file
+from harness.runbooks.formats import exported_plans, markdown, source_file
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.runbooks.formats.source_file import Heading, SourceCommand
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.name_mapping import ExampleCluster, NameMapping, is_placeholder
+from harness.runbooks.runbook import (
+    Runbook,
+    RunbookStep,
+    build_not_understood_error,
+    format_sandbox_advice,
+    suggest_sandbox,
+)
 from harness.runbooks.sections import ProcedureSection, split_procedures
 from harness.runbooks.to_steps import convert_to_steps, find_target
 from harness.runbooks.unreached import (
@@ -49,110 +46,16 @@ from harness.runbooks.unreached import (
     find_changing_tasks,
 )
 from harness.shell.cmdline import detect
-from harness.shell.cmdline.ovnswap_syntax import APPLIES_CHANGE
+from harness.shell.cmdline.arguments import APPLIES_CHANGE
 
 UNKNOWN_PURPOSE_REASON = "ovnswap cannot determine which kind of procedure this is"
 """The reason for rejecting a file without a kick, label or restart. Only a run can show what it does."""
 MAX_NON_MEMBER_NODES = 20
 """The maximum number of non-member nodes that are copied to the simulated cluster on which a file is interpreted."""
 _DEFAULT_SPEC = ClusterSpec(spares=1)
-_EDITOR = re.compile(r"\b(?:edit|vim?|nano)\b")
+
 _UNFILLED_PLACEHOLDER = re.compile(r"<(?!POD@)[^<>]*>")
 """A placeholder that the file's author wrote. It excludes ``<POD@node>``, which the tracer inserts for pod names."""
-
-
-@dataclass(frozen=True, slots=True)
-class RunbookStep:
-    """A step with its source ``line`` and ``text``."""
-
-    step: Step
-    line: int
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class Runbook:
-    """One procedure from the file ``name``, converted to steps.
-
-    ``verb`` is its operation, such as ``remove``, and ``node`` is the node that it acts on. ``execution_method`` is the
-    method by which the file was run: the built-in interpreter or the sandbox.
-    """
-
-    name: str
-    verb: str
-    line: int
-    node: Node
-    steps: tuple[RunbookStep, ...]
-    unclear: tuple[UnrecognizedLine, ...]
-    """The lines that are not understood or would fail."""
-    exported: Plan | None = None
-    """The exported plan, if ``ovnswap plan`` wrote this file."""
-    wrong_for_bash: tuple[int, str] | None = None
-    """The line and description of an encoding or line ending problem that would break bash."""
-    untried: tuple[UnsimulatedCommand, ...] = ()
-    """The recognized commands that cannot be simulated."""
-    newcomer: Node | None = None
-    """The new node of a replacement. ``node`` is the old one."""
-    changes: int = 0
-    """The number of changes that a program made, if it was evaluated only by running it."""
-    fits: bool = False
-    """Whether the runbook can run on this cluster unmodified."""
-    execution_method: str = INTERPRETER_METHOD
-    exported_commands: tuple[tuple[int, str], ...] = ()
-    """The line and text of each command in an exported plan. The same step has other commands in another release."""
-
-    @property
-    def first_unsimulated_line(self) -> int:
-        """The first line that cannot be simulated, or 0 if there is none. Later lines depend on its effect."""
-        return min((command.line for command in self.unsimulated_commands), default=0)
-
-    @property
-    def unsimulated_commands(self) -> tuple[UnsimulatedCommand, ...]:
-        """The commands that cannot be simulated or would fail."""
-        return (
-            *self.untried,
-            *(UnsimulatedCommand(line.line, line.text, line.fails) for line in self.unclear if line.fails),
-        )
-
-    @property
-    def manual_lines(self) -> frozenset[int]:
-        """The lines that no lab can run as the operator would, because they open an editor or name no node.
-
-        A recovery has none, because its commands run on the node that it recovers from.
-        """
-        if self.verb == PlanVerb.RECOVER:
-            return frozenset()
-        return frozenset(
-            command.line for command in self.untried if command.why == UNKNOWN_HOST or _EDITOR.search(command.text)
-        )
-
-    def plan(self) -> Plan:
-        """Return the procedure as a plan. Raise :class:`BadInput` if a line is not understood or would fail."""
-        if self.unclear:
-            raise _not_understood_error(self.name, self.unclear)
-        return self.simulated_plan()
-
-    def simulated_plan(self) -> Plan:
-        """Return a plan of the steps before the line :attr:`first_unsimulated_line`.
-
-        A kick directly before that line is omitted, because the steps that complete the removal cannot be simulated.
-        Raise :class:`BadInput` if any line is not understood.
-        """
-        unknown = [entry for entry in self.unclear if not entry.fails]
-        if unknown:
-            raise _not_understood_error(self.name, unknown)
-        written = [
-            entry for entry in self.steps if not self.first_unsimulated_line or entry.line < self.first_unsimulated_line
-        ]
-        while self.first_unsimulated_line and written and isinstance(written[-1].step, Kick | ShowStatus):
-            written.pop()
-        steps = tuple(entry.step for entry in written)
-        if self.exported is not None:
-            return replace(self.exported, steps=steps)
-        target_node = lookup.to_target(self.node)
-        new_node = lookup.to_target(self.newcomer) if self.newcomer is not None else None
-        old, new = (None, target_node) if self.verb == PlanVerb.ADD else (target_node, new_node)
-        return Plan(ProcedureName.RUNBOOK, self.verb, old, new, steps, order=f"as written in {self.name}")
 
 
 def read_runbook(
@@ -183,9 +86,9 @@ def read_runbook(
     if not any(map(detect.reaches_cluster, texts)):
         if suggest_sandbox(name, text) and detect.reaches_cluster(re.sub(r"(?m)^\s*#.*$", "", text)):
             problem = f"{name} is a program whose commands cannot be determined without running it"
-            raise BadInput(problem, todo=_sandbox_advice(name), kind=ReadFailure.OPAQUE_PROGRAM)
+            raise BadInput(problem, todo=format_sandbox_advice(name), kind=ReadFailure.OPAQUE_PROGRAM)
         if unclear and detect.reaches_cluster(text):  # The interpreter stopped before it reached the cluster commands.
-            raise _not_understood_error(name, unclear)
+            raise build_not_understood_error(name, unclear)
         what = "has no kubectl or OVN commands" if texts else "has no commands"
         todo = "pass a document or script that contains commands (see ovnswap explain documents)"
         problem = f"{name} is not a runbook: it {what}"
@@ -446,7 +349,7 @@ def _plain_text(text: str, name: str) -> str:
 
     An HTML tag between two columns would keep a row from matching. A shell script is returned unchanged.
     """
-    return text if source_file.is_shell(text, name) else "\n".join(line for _, line in markup.strip_markup(text))
+    return text if source_file.is_shell(text, name) else "\n".join(line for _, line in markdown.strip_markup(text))
 
 
 def read_saved_plan(data: bytes, name: str) -> tuple[Plan, tuple[int, ...]] | None:
@@ -460,15 +363,8 @@ def read_saved_plan(data: bytes, name: str) -> tuple[Plan, tuple[int, ...]] | No
         return None
     plan, lines, unclear = export
     if unclear:
-        raise _not_understood_error(name, unclear)
+        raise build_not_understood_error(name, unclear)
     return plan, tuple(line for line, _ in lines)
-
-
-def _not_understood_error(name: str, unclear: Sequence[UnrecognizedLine]) -> BadInput:
-    first = unclear[0]
-    more = f" (and {len(unclear) - 1} more)" if len(unclear) > 1 else ""
-    seen = f"{name}:{first.line}: not understood: {first.text[:120]}{more}"
-    return BadInput(seen, todo=f"expected {first.expected}{suggest_sandbox(name)}", kind=ReadFailure.UNRECOGNIZED_LINE)
 
 
 def _no_recognized_command_error(name: str, unclear: Sequence[UnrecognizedLine]) -> BadInput:
@@ -479,17 +375,6 @@ def _no_recognized_command_error(name: str, unclear: Sequence[UnrecognizedLine])
         todo=f"expected {first.expected}{suggest_sandbox(name)}",
         kind=ReadFailure.NO_RECOGNIZED_COMMAND,
     )
-
-
-def suggest_sandbox(name: str, text: str = "") -> str:
-    """Return a suffix for an error's fix that suggests running ``name`` in a sandbox, or "" if it is not a program."""
-    data = text and name.endswith((".yml", ".yaml")) and not re.search(r"(?m)^\s*(?:- +)?hosts:", text)
-    runs = source_file.interpreter_command(Path(name), text) and not data
-    return f"; or {_sandbox_advice(name)}" if runs else ""
-
-
-def _sandbox_advice(name: str) -> str:
-    return f"run it in a sandbox: ovnswap gate {name}"
 
 
 def _unknown_purpose_error(

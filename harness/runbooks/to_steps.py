@@ -10,11 +10,10 @@ from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.tls import find_real_tls
-from harness.emulator.helm.charts import ChartUpgrade
+from harness.emulator.helm.upgrade import ChartUpgrade
 from harness.procedures import steps
 from harness.procedures.steps import Step
 from harness.procedures.steps.command_lines import find_main_container
-from harness.runbooks._member_checks import CHECK_ALL_MEMBERS
 from harness.runbooks.command_table import (
     UNKNOWN_HOST,
     UNSIMULATED_VERB,
@@ -23,8 +22,9 @@ from harness.runbooks.command_table import (
     UnrecognizedLine,
     UnsimulatedCommand,
 )
-from harness.runbooks.formats.host_hints import EVERY_MEMBER
+from harness.runbooks.formats.hosts import EVERY_MEMBER
 from harness.runbooks.name_mapping import SERVER_LINE_PATTERN, NameMapping, Unbound, is_placeholder
+from harness.runbooks.operator_checks import CHECK_ALL_MEMBERS
 from harness.runbooks.sections import ProcedureSection
 from harness.shell.errors import KnownHarm
 

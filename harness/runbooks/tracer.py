@@ -39,9 +39,9 @@ from harness.runbooks.player import RunbookInterpreter, is_piped_to_commands
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.shell import interpreter
 from harness.shell.cmdline import bash_grammar
+from harness.shell.cmdline.arguments import APPLIES_CHANGE
+from harness.shell.cmdline.effects import is_filter, is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, split_by_target
-from harness.shell.cmdline.ovnswap_syntax import APPLIES_CHANGE
-from harness.shell.cmdline.read_only import is_filter, is_irrelevant_command
 from harness.shell.errors import MissingProgram, Unknown
 from harness.shell.file_tools import parse_file_arguments
 from harness.shell.filesystem import FileTree

@@ -3,13 +3,15 @@
 A run shows only what a program does on one cluster. A watchdog does nothing on a healthy cluster, and ``make`` runs
 only the first target. This module searches the source text, so that such a program is not reported as harmless. It
 cannot find a command whose words are computed at run time.
+
+A call graph shows which functions of a shell script and its libraries may be called, and from where.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from fnmatch import fnmatchcase
@@ -18,7 +20,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from harness.errors import BadInput, ExitCode
-from harness.runbooks._shell_functions import CallGraph, Statement, make_function_key
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.runbooks.formats.source_file import (
     MAX_LINE_BYTES,
@@ -30,6 +31,8 @@ from harness.shell.cmdline import bash_grammar
 
 if TYPE_CHECKING:
     from tree_sitter import Node
+
+_WORD = re.compile(r"[\w.-]+")
 
 
 class Effect(Enum):
@@ -393,3 +396,62 @@ def _find_goal(owners: Sequence[str], needs: Mapping[str, Sequence[str]]) -> str
     selections = {name: _select_targets([name], needs) for name in names}
     goals = [name for name in names if selections[name].intersection(owners)]
     return max(goals, key=lambda name: len(selections[name]), default="")
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """A command, or a word outside a command, such as the value of an assignment.
+
+    Attributes:
+        file: The path of the called file that contains the statement, or "" for the program itself.
+        function: The key of the enclosing function, or "" at the top level.
+        callable_text: The parts of ``source`` that may name a function.
+    """
+
+    file: str
+    function: str
+    lines: range
+    source: str
+    callable_text: str
+
+
+def make_function_key(name: str) -> str:
+    """Return the word by which calls of a function are found. For ``lib::stop``, that is ``stop``."""
+    return "".join(_WORD.findall(name)[-1:])
+
+
+class CallGraph:
+    """The calls between shell functions. Any mention counts as a call, because ``trap`` and wrappers take names."""
+
+    def __init__(self, statements: Iterable[Statement]) -> None:
+        by_function: dict[str, list[Statement]] = {}
+        for statement in statements:
+            by_function.setdefault(statement.function, []).append(statement)
+        # The program may select its own functions by a computed name, so all of its statements may run.
+        callers = [key for key, body in by_function.items() if not key or any(not item.file for item in body)]
+        visited = set(callers)
+        self._calls: dict[str, list[Statement]] = {}
+        while callers:
+            caller = callers.pop()
+            for statement in by_function[caller]:
+                for word in dict.fromkeys(_WORD.findall(statement.callable_text)):
+                    if word not in by_function or word == caller:
+                        continue
+                    self._calls.setdefault(word, []).append(statement)
+                    if word not in visited:
+                        visited.add(word)
+                        callers.append(word)
+
+    def is_called(self, function: str) -> bool:
+        return not function or function in self._calls
+
+    def list_calls(self, function: str) -> list[Statement]:
+        """Return the statements that call ``function``, also through other functions."""
+        calls, pending, visited = list[Statement](), [function], {function}
+        while pending:
+            for call in self._calls.get(pending.pop(), ()):
+                calls.append(call)
+                if call.function not in visited:
+                    visited.add(call.function)
+                    pending.append(call.function)
+        return calls

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from harness.cluster import DATABASES, ClusterView, Database
-from harness.cluster.election_timer import next_timer_ms, saved_timer_ms, suggested_timer_ms
+from harness.cluster.costs import next_timer_ms, saved_timer_ms, suggested_timer_ms
 from harness.errors import Inconclusive, OvnswapError, WaitTimeout
 from harness.runner.executor_wrapper import ExecutorWrapper
 

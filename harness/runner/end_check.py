@@ -9,18 +9,18 @@ from dataclasses import dataclass, field, replace
 from harness.cluster import CENTRAL, DATABASES, Pod, health
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import History
-from harness.cluster.client_ports.problems import describe_unchecked_ports
-from harness.cluster.ovs_restart.deferred_lists import find_deferred
+from harness.cluster.client_lists import find_deferred
+from harness.cluster.client_ports import describe_unchecked_ports
 from harness.cluster.preflight import Check
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.errors import WaitTimeout
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor, NoLostWrite, Violation, violations
-from harness.invariants._procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
-from harness.invariants.write_outage import WriteOutage
+from harness.invariants.liveness import WriteOutage
+from harness.invariants.procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
 from harness.procedures.plan import Plan
+from harness.procedures.rules.client_ports import probe_until_open
 from harness.procedures.steps import AwaitVoter
-from harness.procedures.steps.client_ports import probe_until_open
 from harness.runner.evaluation import StallLimit, evaluate_run
 from harness.runner.session import MonitoredExecutor, end_state
 

@@ -15,9 +15,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Protocol
 
-from harness.migrations.run_records import upgrade_journal
-from harness.util import private_files
-from harness.util.bounded_read import MIB, read_bounded
+from harness.migrations import upgrade_journal
+from harness.util import files
+from harness.util.files import MIB, read_bounded
 
 MAX_JOURNAL_BYTES = 256 * MIB
 
@@ -42,7 +42,7 @@ class FileJournal:
         self._on_error = complain
         self._has_started = self._failing = False
         self.run_fields: dict[str, Any] = {}
-        self._file = private_files.open_private(path, os.O_RDWR | os.O_APPEND)
+        self._file = files.open_private(path, os.O_RDWR | os.O_APPEND)
         self._unwritten = b""
         with suppress(OSError):  # The file may be empty, or not a regular file.
             if os.pread(self._file, 1, os.fstat(self._file).st_size - 1) != b"\n":

@@ -9,7 +9,8 @@ from itertools import pairwise
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
-from harness.cluster.recording import (
+from harness.cluster.runs.quorum import QuorumSample, sample_from_view
+from harness.cluster.runs.recording import (
     Margin,
     MarkKind,
     RecordedAttempt,
@@ -20,7 +21,6 @@ from harness.cluster.recording import (
     ServerTimeline,
     TimelineEvent,
 )
-from harness.cluster.runs.quorum import QuorumSample, sample_from_view
 from harness.procedures.steps.ports import PortReply
 from harness.runner import Progress
 from harness.runner.unlisted_leader import UnlistedLeaderLog

@@ -13,36 +13,31 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Protocol, cast
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_hold, rollout_order
-from harness.cluster.backups.installed_cluster import InstalledCluster
+from harness.cluster import CENTRAL, DATABASES, ClusterView, rollout_order, rollouts
+from harness.cluster.backups.restore_records import InstalledCluster
 from harness.cluster.preflight import Advice
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.problems import HealthProblem, Symptom, find_unlabeled_member
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName, can_roll_back
 from harness.cluster.raft_status import KICK_ACCEPTED_PREFIXES
-from harness.cluster.reversible import MEMBERSHIP_VERBS, can_roll_back
-from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_member
-from harness.cluster.timeouts import extend_timeout
+from harness.cluster.sizes import extend_timeout
 from harness.errors import Inconclusive, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe, WaitTimeout
 from harness.executor import Executor, Reply
+from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.diagnosis import blocking_findings, findings
 from harness.procedures.plan import Plan, find_members_unknown_to_clients, is_python_procedure, is_run_as_written
-from harness.procedures.remedies import RemedyFinder
 from harness.procedures.rules.base import Problem
 from harness.procedures.safe_points import find_list_hazard
 from harness.procedures.steps import Backup, Kick, PauseRollout, Remove, ResumeRollout, RolloutStatus, Step
 from harness.procedures.steps.command import CommandFailed, RunCommand
 from harness.procedures.steps.leadership import transfer_leadership_away
-from harness.procedures.steps.rollout import pause_rollout
+from harness.procedures.steps.rollout_control import pause_rollout
 from harness.procedures.steps.warnings import receive_warnings
-from harness.runner._lock_guard import LockGuard
-from harness.runner._rebuild_guard import RebuildGuard
-from harness.runner._split_leaders import end_stall_before_stop
-from harness.runner._suspension_guard import SuspensionGuard
-from harness.runner.client_port_guard import ClientPortGuard
 from harness.runner.election_timers import TimerOverride
+from harness.runner.guards import ClientPortGuard, LockGuard, RebuildGuard, SuspensionGuard
 from harness.runner.journal import Journal
-from harness.runner.pod_restarts import RestartWatcher
-from harness.runner.start_guard import StartGuard
+from harness.runner.start_guard import StartGuard, end_stall_before_stop
 from harness.runner.unlisted_leader import RevertGuard
+from harness.runner.unplanned_stops import RestartWatcher
 
 PRECONDITION_TIMEOUT = 90.0
 """The timeout for a precondition, in seconds on the executor's clock. It allows for elections and readiness probes."""
@@ -386,18 +381,7 @@ class Runner:
             self._finish(number, step, "failed", started, str(error))
             if isinstance(error, OvnswapError):
                 raise
-            seen, why, todo = str(error), f"step {step.title!r} did not finish", self._blocking_finding_advice()
-            seen += f"; {restarts.latest.summary}" if restarts.latest is not None else ""
-            member = find_unlabeled_member(self._wait_symptom)
-            if not self._has_changed_cluster:
-                raise Refused(
-                    seen, why=f"{why}, and nothing was changed yet", todo=todo, unlabeled_member=member
-                ) from error
-            if step.repeatable:
-                raise Inconclusive(
-                    seen, why="the change may still take effect", todo=todo, unlabeled_member=member
-                ) from error
-            raise StepFailed(seen, why=why, todo=todo, unlabeled_member=member) from error
+            raise self._build_timeout_error(step, error, restarts) from error
         finally:
             self._watched = None
         text = reply.text if reply is not None else ""
@@ -405,6 +389,17 @@ class Runner:
             with suppress(OSError):  # A lab may have no real backup file.
                 self._database_size = max(self._database_size, Path(text).stat().st_size)
         self._finish(number, step, "done", started, text, reply=reply)
+
+    def _build_timeout_error(self, step: Step, timeout: WaitTimeout, restarts: RestartWatcher) -> OvnswapError:
+        seen, why, todo = str(timeout), f"step {step.title!r} did not finish", self._blocking_finding_advice()
+        if restarts.latest is not None:
+            seen += f"; {restarts.latest.summary}"
+        member = find_unlabeled_member(self._wait_symptom)
+        if not self._has_changed_cluster:
+            return Refused(seen, why=f"{why}, and nothing was changed yet", todo=todo, unlabeled_member=member)
+        if step.repeatable:
+            return Inconclusive(seen, why="the change may still take effect", todo=todo, unlabeled_member=member)
+        return StepFailed(seen, why=why, todo=todo, unlabeled_member=member)
 
     def _build_stop_error(self, number: int, reason: str, view: ClusterView) -> StoppedSafe:
         why = "the cluster is at a safe point"
@@ -455,7 +450,7 @@ class Runner:
 
         The plan assumes a pause. Under a hold, a change of the template would restart a member.
         """
-        if not rollout_hold.needs_release(view.workload(CENTRAL)):
+        if not rollouts.needs_release(view.workload(CENTRAL)):
             return view
         self._executor.pause(CENTRAL)
         return self._executor.view()

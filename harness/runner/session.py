@@ -18,13 +18,13 @@ from harness.cluster.addresses import host_of
 from harness.cluster.client_history import History
 from harness.cluster.faults import FAULT_PROPERTIES, FaultKind
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.runs.actual_state import with_lab_reports
+from harness.cluster.runs.lab_state import with_lab_reports
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import MUTATING_METHODS, Capability, LabExecutor, Reply
 from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
-from harness.invariants._procedure.quorum import WorstMargin
 from harness.invariants.actions import OPERATOR
 from harness.invariants.outages import StopMethod, StopRequest
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
 from harness.procedures.plan import Plan, is_guarded
 from harness.procedures.request import PlanRequest

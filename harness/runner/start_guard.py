@@ -1,22 +1,25 @@
-"""An executor wrapper that transfers leadership if a pod needs a leader but does not list it."""
+"""An executor wrapper that transfers leadership if a pod needs a leader but does not list it.
+
+It also ends a stall of sb in which no ovn-northd lists both leaders, even if the transfer can cost quorum for a moment.
+Transfers outside a step's action are marked, so that they can be distinguished from the step's own changes.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import Any, TypeVar, cast
 
-from harness.cluster import ClusterView, Database, nb_leader
+from harness.cluster import DATABASES, ClusterView, Database, nb_leader
 from harness.cluster.transfer_risk import can_end_stall, is_sb_stalled_by_lists
-from harness.errors import WaitTimeout
+from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Executor, LabExecutor
-from harness.procedures.steps.leadership import TRANSFER_TIMEOUT
-from harness.procedures.steps.northd_handover import can_postpone_nb_transfer, follow_leaders
-from harness.procedures.steps.transfer import can_transfer, request_transfer
-from harness.runner._split_leaders import end_stall
+from harness.procedures.steps.leadership import SETTLE_TIMEOUT, TRANSFER_TIMEOUT, find_leader_hosts
+from harness.procedures.steps.transfer import can_postpone_nb_transfer, can_transfer, follow_leaders, request_transfer
+from harness.procedures.steps.warnings import report_warning
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
-from harness.runner.guard_transfers import mark_transfer
 
 T = TypeVar("T")
 
@@ -29,6 +32,11 @@ delaying every step.
 
 _STALL_GRACE = 30.0
 """The seconds for which sb stalls before a transfer may risk quorum. A member that only restarts is back by then."""
+
+_MAX_TRANSFERS = 4
+"""The attempts of a stopping run. If the former leader restarts, the next elections can split the leaders again."""
+
+_IS_OUTSIDE_ACTION = ContextVar("is_outside_action", default=False)
 
 
 class StartGuard(ExecutorWrapper):
@@ -190,3 +198,51 @@ class StartGuard(ExecutorWrapper):
 def _has_established_leader(view: ClusterView, database: Database) -> bool:
     pair = view.leader(database)
     return pair is not None and pair[1].own_term_committed
+
+
+def end_stall(executor: Executor, view: ClusterView) -> bool:
+    """Transfer the leadership of nb if :func:`can_end_stall` allows it. Return whether the request was sent."""
+    if not can_end_stall(view):
+        return False
+    try:
+        return request_transfer(executor, view, Database.NB, is_required=True)
+    except StepFailed as error:  # A leader with a damaged file could not restart.
+        report_warning(f"skipped a leadership transfer: {error}")
+        return False
+
+
+def end_stall_before_stop(executor: Executor) -> None:
+    """End the stall, if there is one, and wait for both leaders. Warn if the stall remains."""
+    view = executor.view()
+    for _ in range(_MAX_TRANSFERS):
+        if not end_stall(executor, view):
+            break
+        with suppress(WaitTimeout):
+            executor.wait(lambda: _is_settled(executor.view()), SETTLE_TIMEOUT, "nb and sb to have leaders")
+        view = executor.view()
+    if is_sb_stalled_by_lists(view):
+        leaders = find_leader_hosts(view).items()
+        places = " and ".join(f"{database} on {view.name_at(host)}" for database, host in leaders)
+        report_warning(f"new pods get no network (no ovn-northd lists both leaders: {places}) -> run ovnswap status")
+
+
+def _is_settled(view: ClusterView) -> bool:
+    """Return whether both databases have a leader whose pod is Ready."""
+    leaders = [view.leader(database) for database in DATABASES]
+    pods = [view.central_pod(pair[0]) if pair is not None else None for pair in leaders]
+    return all(pod is not None and pod.ready for pod in pods)
+
+
+@contextmanager
+def mark_transfer(*, is_outside_action: bool) -> Iterator[None]:
+    """Mark the leadership transfer that the runner requests in this block."""
+    token = _IS_OUTSIDE_ACTION.set(is_outside_action)
+    try:
+        yield
+    finally:
+        _IS_OUTSIDE_ACTION.reset(token)
+
+
+def is_transfer_outside_action() -> bool:
+    """Return whether the current executor call is a transfer that the runner requests outside a step's action."""
+    return _IS_OUTSIDE_ACTION.get()

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from harness.cluster import DATABASES, ClusterView, Workload, health, nb_leader
 from harness.cluster.addresses import split_list
 from harness.errors import StepFailed
-from harness.procedures.diagnosis.conditions.client_addresses import detect_unserved_client
+from harness.procedures.diagnosis.conditions.clients import detect_unserved_client
 from harness.procedures.plan import find_write_clients
 from harness.procedures.steps import SetEnv, Step
 from harness.procedures.steps.leadership import find_leader_hosts

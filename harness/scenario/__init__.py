@@ -7,15 +7,17 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import raft_address
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.kube_ovn_releases import ovs_patch_release
 from harness.cluster.runs.commands import CommandCall, require_command_log
-from harness.errors import BadInput
+from harness.errors import BadInput, WaitTimeout
 from harness.executor import LabExecutor
 from harness.executors.setup_transfers import transfer_for_setup
 from harness.invariants import Invariant, Violation
@@ -27,18 +29,19 @@ from harness.procedures.steps import DeletePod
 from harness.procedures.stop.checks import is_allowed
 from harness.procedures.stop.live import check_live_stop
 from harness.rehearsal.verdict import RunFindings, give_verdict
-from harness.report.scenario_runs import current_log
+from harness.report.pytest_summary import current_log
 from harness.report.switch_text import format_run_restarts
 from harness.runner import Pace
 from harness.runner.evaluation import Evaluation
 from harness.scenario.faulty_run import FaultyRun
-from harness.scenario.kick import kick_server
-from harness.scenario.observation import Observation, ObservedBlock
-from harness.scenario.outcome import Outcome
-from harness.scenario.waits import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_healthy
+from harness.scenario.observation import Observation as Observation
+from harness.scenario.observation import ObservedBlock
+from harness.scenario.outcome import Outcome as Outcome
+from harness.scenario.session import HEALTHY_TIMEOUT, MIN_WRITES
+from harness.scenario.session import wait_until_healthy as wait_until_healthy
 
 if TYPE_CHECKING:
-    from harness.executors.kind.applications import ApplicationImpact
+    from harness.executors.kind.data_plane import ApplicationImpact
 
 CAREFUL_PACE = Pace(between=15.0)
 """A pause of 15 s between steps, which imitates a careful operator.
@@ -359,9 +362,43 @@ def measure_applications(executor: LabExecutor, node: str) -> AbstractContextMan
 
     This requires the kind backend with a data plane (see :func:`has_data_plane`).
     """
-    from harness.executors.kind import applications
+    from harness.executors.kind import data_plane
     from harness.executors.kind.executor import KindExecutor
 
     if not isinstance(executor, KindExecutor):
         raise TypeError("measure_applications requires a cluster on the kind backend")
-    return applications.measure_applications(executor, node)
+    return data_plane.measure_applications(executor, node)
+
+
+def kick_server(executor: LabExecutor, database: Database, address: str) -> bool:
+    """Return whether the removal was committed within one election."""
+    with suppress(WaitTimeout):
+        executor.wait(lambda: executor.view().leader(database), executor.timing.election, f"a {database} leader")
+    view = executor.view()
+    server = view.leader(database) or next(iter(view.statuses(database)), None)
+    if server is None or not executor.kick(database, server[0], raft_address(address, database.raft_port)).ok:
+        return False
+    try:
+        is_committed = partial(_is_removed, executor, database, address)
+        executor.wait(is_committed, executor.timing.election, f"the removal of {address} from {database}")
+    except WaitTimeout:
+        return False
+    return True
+
+
+def _is_removed(executor: LabExecutor, database: Database, address: str) -> bool:
+    return health.removed_everywhere(executor.view(), database, address, ignore={address}) is None
+
+
+def assert_pod_network_works(executor: LabExecutor) -> None:
+    """Assert that a new pod on each node gets an address, and that its node reaches it.
+
+    Only Kube-OVN's chart on kind has a data plane. The other labs and the offline image have nothing to check.
+    """
+    if executor.name != "kind":
+        return
+    from harness.executors.kind import data_plane, lab_script
+
+    if lab_script.uses_chart():
+        problems = data_plane.find_network_problems(executor.view())
+        assert not problems, "\n".join(problems)

@@ -10,17 +10,16 @@ from functools import partial
 
 from harness.cluster import ClusterView
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, FaultKind, FaultPlan
-from harness.cluster.reversible import MEMBERSHIP_VERBS
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS
 from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import LabExecutor
 from harness.procedures.custom.handover import drop_finished_steps, plan_final_steps
-from harness.procedures.custom.pending_steps import StepTracker
+from harness.procedures.custom.own_steps import StepTracker
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner import Progress
 from harness.runner.session import AttemptResult
-from harness.scenario.session import ScenarioExecutor
-from harness.scenario.waits import HEALTHY_TIMEOUT, has_recovered
+from harness.scenario.session import HEALTHY_TIMEOUT, ScenarioExecutor, has_recovered
 
 
 class FaultyRun:

@@ -1,43 +1,206 @@
-"""Run the test client and the properties around the code of a scenario."""
+"""Run the test client and the properties around the code of a scenario.
+
+The calls that a scenario makes directly on its cluster are checked as if it had made them through the session. Faults
+and deletions that had no effect are found too, because such a scenario has not tested what it names.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
 from types import TracebackType
+from typing import Any
 
-from harness.cluster import DATABASES, Database
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
 from harness.cluster.client_history import Client, History
+from harness.cluster.faults import CLEARING_FAULTS, Fault
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput, OvnswapError, WaitTimeout
-from harness.executor import Capability, LabExecutor
-from harness.executors.call_reports import is_observed
+from harness.executor import Capability, Executor, LabExecutor, Reply
+from harness.executors.call_reports import FAULT_METHODS, POLLING_METHODS, LabCall, is_observed, report_calls
 from harness.invariants import Invariant
-from harness.invariants.base import (
-    RunNote,
-)
+from harness.invariants.base import RunNote
 from harness.procedures.plan import Plan
-from harness.procedures.steps.client_ports import probe_members
-from harness.report.scenario_runs import RunConditions, RunMetrics, current_log
+from harness.procedures.rules.client_ports import probe_members
+from harness.report.pytest_summary import RunConditions, RunMetrics, current_log
 from harness.runner import Pace, RunResult
-from harness.runner.explain.tracebacks import hide_own_frames
-from harness.runner.final_write import await_service
+from harness.runner.evaluation import await_service
+from harness.runner.executor_wrapper import ExecutorCall
+from harness.runner.explain.failure import hide_own_frames
 from harness.runner.session import AttemptResult
-from harness.scenario.direct_calls import DirectCalls
-from harness.scenario.effects import EffectLog
 from harness.scenario.outcome import Outcome, expected_addresses, read_end_state
-from harness.scenario.session import OBSERVED, ScenarioExecutor
-from harness.scenario.waits import (
+from harness.scenario.session import (
     HEALTHY_TIMEOUT,
     MIN_WRITES,
     NORTHD_TIMEOUT,
+    OBSERVED,
     REPLICATION_DELAY,
+    ScenarioExecutor,
     has_recovered,
     wait_until_healthy,
 )
 
+_DELETIONS = ("remove_directory", "set_aside", "delete_pods")
+"""The deletions that can return without an effect. The others raise an error if their object is not found."""
+
 _NO_PLAN = Plan("", OBSERVED, None, None, ())
+
+
+class EffectLog:
+    """The faults and deletions that a scenario has requested from ``lab``, whose initial state is ``view``.
+
+    If ``has_own_faults`` is false, the faults may be generated, so only one that names no node is a mistake. A request
+    counts as effective if any identical request was, because a scenario may retry it.
+    """
+
+    def __init__(self, lab: LabExecutor, view: ClusterView, *, has_own_faults: bool) -> None:
+        self._lab, self._view, self._has_own_faults = lab, view, has_own_faults
+        self._earlier_faults = len(self._list_fired())
+        self._faults: dict[Fault, None] = {}
+        self._problems: dict[str, str] = {}
+        """The problem of each deletion by its description, or "" if it had an effect."""
+
+    def record_faults(self, faults: Iterable[Fault]) -> None:
+        """Record faults that were injected or scheduled. Ending a fault that is not active is harmless."""
+        self._faults.update(dict.fromkeys(fault for fault in faults if fault.kind not in CLEARING_FAULTS))
+
+    def record_change(self, action: ExecutorCall[Any], perform: Callable[[], Any]) -> Any:
+        """Call ``perform``, which makes the change ``action``, and return its result."""
+        if action.method_name not in _DELETIONS:
+            return perform()
+        missing_files = self._describe_missing_files(action) if action.method_name == "remove_directory" else ""
+        result = perform()
+        if isinstance(result, Reply):
+            problem = missing_files if result.ok else f"was rejected ({result.text}) -> make sure that the node is up"
+        else:
+            labels = ", ".join(sorted({pod.app for pod in self._view.pods if pod.app}))
+            problem = "" if result else f"selected no pod -> pass the value of the label app, one of: {labels}"
+        if self._problems.get(call := f"{action.method_name}({', '.join(map(repr, action.arguments))})") != "":
+            self._problems[call] = problem
+        return result
+
+    def _describe_missing_files(self, action: ExecutorCall[Any]) -> str:
+        """Return the problem of a deletion that names only missing files. Clearing an empty directory is routine."""
+        node, names = (*action.arguments, ())[:2]
+        if not isinstance(node, str) or not isinstance(names, tuple) or not names:
+            return ""
+        present = self._lab.files(node).names
+        if present is None or set(names) & set(present):
+            return ""
+        return f"selected no file -> the node has: {', '.join(present) or 'no files'}"
+
+    def list_problems(self) -> list[str]:
+        problems = [f"{call} {problem}" for call, problem in self._problems.items() if problem]
+        return problems + [f"the fault {fault} {problem}" for fault in self._faults if (problem := self._check(fault))]
+
+    def _check(self, fault: Fault) -> str:
+        nodes = ", ".join(node.name for node in self._view.nodes)
+        if not fault.nodes:
+            return f"selected no node -> pass a tuple with any of: {nodes}"
+        effects = [had_effect for _, fired, had_effect in self._list_fired()[self._earlier_faults :] if fired == fault]
+        if any(effects) or not self._has_own_faults:
+            return ""
+        if not effects:
+            return "was scheduled, but the block ended first -> sleep until it is due"
+        members = ", ".join(sorted(pod.node for pod in self._view.pods_of(CENTRAL) if pod.node))
+        return f"had no effect -> select a node that it can affect now. At the start, ovn-central ran on: {members}"
+
+    def _list_fired(self) -> tuple[tuple[float, Fault, bool], ...]:
+        return self._lab.fired() if Capability.FAULTS in self._lab.capabilities else ()
+
+    @contextmanager
+    def expect_no_effect(self) -> Iterator[None]:
+        """Assert that a request in the block has no effect, and leave the block's requests out of the problems."""
+        __tracebackhide__ = True
+        outer = self._faults, self._problems, self._earlier_faults
+        self._faults, self._problems, self._earlier_faults = {}, {}, len(self._list_fired())
+        try:
+            yield
+            requests = ", ".join([*map(str, self._faults), *self._problems])
+            actual = f"these had an effect: {requests}" if requests else "the block had none"
+            assert self.list_problems(), f"expected a fault or a deletion without an effect, but {actual}"
+        finally:
+            self._faults, self._problems, self._earlier_faults = outer
+
+
+class _StartedCall(ExecutorCall[Any]):
+    """A change that has already reached the lab, so it must not pass through the lab's wrappers again."""
+
+    __slots__ = ("_call",)
+
+    def __init__(self, call: LabCall) -> None:
+        super().__init__(call.implementation, *call.ordered, **call.options)
+        # The properties do not depend on which containers get a variable.
+        self.method_name = "set_env" if call.name == "set_env_in_all_containers" else call.name
+        self._call = call
+
+    def apply_to(self, executor: Executor) -> Any:
+        return self._call.proceed()
+
+
+class DirectCalls:
+    """The observer of the lab behind ``session``. ``effects`` records whether the faults and deletions had one."""
+
+    def __init__(self, session: ScenarioExecutor, effects: EffectLog) -> None:
+        self._session, self._effects = session, effects
+        self._scenario_thread = threading.get_ident()
+        self._is_session_polling = False
+        self._injecting_threads: set[int] = set()
+        self.is_active = False
+
+    @contextmanager
+    def observed(self) -> Iterator[None]:
+        with report_calls(self._session.inner, self._handle_call):
+            self.is_active = True
+            try:
+                yield
+            finally:
+                self.is_active = False
+
+    @contextmanager
+    def polled_by_session(self) -> Iterator[None]:
+        """Leave the polls and pauses in the block to the session, which makes them. Changes are still checked."""
+        before, self._is_session_polling = self._is_session_polling, True
+        try:
+            yield
+        finally:
+            self._is_session_polling = before
+
+    def _handle_call(self, call: LabCall) -> Any:
+        if call.name in POLLING_METHODS:
+            return self._poll(call)
+        if call.name in FAULT_METHODS:
+            return self._inject(call)
+        # The session has already reported its own change, and one method of a lab may be implemented with another.
+        if self._session.is_changing or threading.get_ident() in self._injecting_threads:
+            return call.proceed()
+        action = _StartedCall(call)
+        return self._effects.record_change(action, lambda: self._session.perform(action))
+
+    def _poll(self, call: LabCall) -> Any:
+        # A backend's own threads, such as its test client, also poll and sleep.
+        is_scenario = threading.get_ident() == self._scenario_thread
+        if not is_scenario or self._is_session_polling or self._session.is_changing:
+            return call.proceed()
+        with self.polled_by_session():
+            return getattr(self._session, call.name)(*call.ordered, **call.options)
+
+    def _inject(self, call: LabCall) -> Any:
+        if (thread := threading.get_ident()) in self._injecting_threads:
+            return call.proceed()
+        (argument,) = (*call.ordered, *call.options.values())
+        faults = [timed.fault for timed in argument.faults] if call.name == "arm" else [argument]
+        # On a real backend, a poll can see the effect of a fault before the lab has recorded it.
+        self._session.expect_faults(faults)
+        self._injecting_threads.add(thread)
+        try:
+            result = call.proceed()
+        finally:
+            self._injecting_threads.remove(thread)
+        self._effects.record_faults(faults)
+        return result
 
 
 class Observation:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.client_history import History
-from harness.cluster.ovs_restart.counting import SwitchRestarts
+from harness.cluster.switches import SwitchRestarts
 from harness.executor import LabExecutor
 from harness.invariants import EndState, Monitor
 from harness.procedures.plan import Plan

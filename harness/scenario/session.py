@@ -1,4 +1,4 @@
-"""The executor through which a scenario changes and polls its cluster."""
+"""The executor through which a scenario changes and polls its cluster, with its timeouts and waits."""
 
 from __future__ import annotations
 
@@ -9,33 +9,61 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from _ovnswap_pytest import step_times
-from harness.cluster import DATABASES, ClusterView, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.client_history import History
 from harness.cluster.faults import CLEARING_FAULTS, Fault, FaultPlan
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.recording import MarkKind, Recording
 from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.recording import MarkKind, Recording
 from harness.executor import LabExecutor
 from harness.invariants import Invariant, Violation
-from harness.invariants.base import (
-    Reason,
-)
-from harness.invariants.write_outage import WriteOutage
+from harness.invariants.base import Reason
+from harness.invariants.liveness import WriteOutage
 from harness.procedures.plan import Plan
-from harness.report.scenario_runs import current_log
+from harness.report.pytest_summary import current_log
 from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorCall
 from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, create_context
-from harness.scenario.waits import has_recovered
 from harness.util.durations import format_clock
+
+HEALTHY_TIMEOUT = 300.0
+"""The timeout for a cluster to become healthy after a scenario's setup or fault, in seconds on the executor's clock."""
+
+NORTHD_TIMEOUT = 900.0
+"""The time, in seconds on the executor's clock, allowed for rows to reach sb again after a leadership change.
+
+ovn-northd tries the servers in turn and pauses for up to eight real seconds, which the time scale does not shorten.
+"""
+
+REPLICATION_DELAY = 5.0
+"""The time, in seconds on the executor's clock, for the last acknowledged write to reach every follower.
+
+Heartbeats are under 2 s apart.
+"""
+
+MIN_WRITES = 11
+"""The number of writes that nb must acknowledge for the checks of ``assert_end`` to be meaningful."""
 
 T = TypeVar("T")
 
 OBSERVED = "observed"
 """The name in the summary of a run that has no plan of its own."""
+
+
+def wait_until_healthy(executor: LabExecutor, down: tuple[str, ...] = ()) -> None:
+    """Wait until both databases are healthy on every member, apart from the addresses in ``down``."""
+    reason = "both databases to be healthy on every member"
+    executor.wait(lambda: not health.all_problems(executor.view(), ignore=down), HEALTHY_TIMEOUT, reason)
+
+
+def has_recovered(view: ClusterView) -> bool:
+    """Check that the databases are healthy and all pods are Ready at the same time, because readiness lags behind."""
+    central = view.workload(CENTRAL)
+    ready = sum(pod.ready for pod in view.pods_of(CENTRAL) if pod.active)
+    return central is not None and ready >= central.replicas and not health.all_problems(view)
 
 
 @dataclass(frozen=True, slots=True)

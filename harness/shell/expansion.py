@@ -15,12 +15,11 @@ from typing import Protocol
 
 from tree_sitter import Node
 
-from harness.shell._arithmetic import evaluate_integer
-from harness.shell._regex import translate_posix_regex
 from harness.shell.cmdline import bash_grammar
 from harness.shell.errors import Unknown
-from harness.shell.expressions import unescape
+from harness.shell.expressions import evaluate_integer, unescape
 from harness.shell.filesystem import ProcessFiles
+from harness.shell.regex import translate_posix_regex
 
 _MARK_QUOTED_TABLE = {ord(sign): 0xF000 + ord(sign) for sign in "*?[]{},\\^$.|+()/"}
 _NO_BRACES = {ord(sign): 0xF200 + ord(sign) for sign in "{},"}

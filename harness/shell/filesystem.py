@@ -19,7 +19,7 @@ from fake_raft.file_records import serialize_data, serialize_snapshot
 from fake_raft.file_standalone import copy_entries
 from fake_raft.messages import Entry
 from harness.cluster import DATABASES, Database
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 from harness.executors.sim.machine import SimulatedMachine
 
 SavedHeader = tuple[str, str]

@@ -23,7 +23,6 @@ from harness.cluster import Versions
 from harness.emulator.sandbox import bubblewrap
 from harness.gate.controllers import single_run
 from harness.procedures.steps import CONTROLLER
-from harness.scenario import outcome as scenario_outcome
 from tests.support.cli import ovnswap
 from tests.support.damage_inputs import DAMAGES, FOURTH, MEMBERS, NON_MEMBERS, OVS, build_plan, build_script
 from tests.support.lab.session import needs_kubectl
@@ -110,7 +109,7 @@ def create_lab(members: int) -> Any:
     return closing(create_cluster("sim", ClusterSpec(members=members, spares=1, versions=VERSIONS)))
 
 
-def check_end(outcome: scenario_outcome.Outcome, case: Case) -> list[str]:
+def check_end(outcome: scenario.Outcome, case: Case) -> list[str]:
     limit = {} if case.limit is None else {"max_stall": case.limit}
     try:
         scenario.assert_end(outcome, **limit)

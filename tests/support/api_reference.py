@@ -12,7 +12,8 @@ from harness.procedures import steps
 
 STEP_GROUPS = {
     "raft": "Change and check the Raft members",
-    "rollout": "Control a rollout",
+    "rollout_control": "Control a rollout",
+    "rollout": "Restart and remove pods",
     "nodes": "Clear files and verify the result",
     "clients": "Update the clients",
     "leadership": "Control leadership",
@@ -23,7 +24,6 @@ STEP_GROUPS = {
     "recover": "Recover a database",
     "restore": "Restore a backup",
     "compaction": "Replace the bootstrap snapshot",
-    "_reconnect": "Reconnect nodes to sb",
     "ports": "Delete outdated ports",
     "retire": "Remove a node from Kubernetes",
 }

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 from uuid import UUID
 
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 
 
 def create_backup(path, database="nb", prefix="0a:1b:2c", names=("web",), release="", column=""):

@@ -19,17 +19,22 @@ from harness.cluster import (
     ServerEntry,
 )
 from harness.cluster.addresses import raft_address
-from harness.cluster.client_ports.probes import PortProbe, PortState
-from harness.cluster.file_check import with_file_damage
-from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.logs.evidence import Certificate, ChainCheck, Evidence
-from harness.cluster.logs.lines import Message, Subject, parse_log_line
-from harness.cluster.logs.severity import Severity
+from harness.cluster.client_port_probes import PortProbe, PortState
+from harness.cluster.evidence import (
+    Certificate,
+    ChainCheck,
+    Evidence,
+    PodLog,
+    Symptom,
+    SymptomKind,
+    find_start_failures,
+)
+from harness.cluster.file_checks import with_file_damage
+from harness.cluster.file_states import FileProblem, FileState
+from harness.cluster.log_lines import Message, Severity, Subject, parse_log_line
 from harness.cluster.run_record import DONE, RunRecord
-from harness.cluster.start_failure import PodLog, find_start_failures
 from harness.cluster.status_precedence import RESTARTED_EMPTY
-from harness.cluster.symptoms import Symptom, SymptomKind
-from harness.procedures.diagnosis.unread_copies import give_up_copy
+from harness.procedures.diagnosis.unread_files import give_up_copy
 from tests.support.views import Cluster, central_pod, healthy, names_of, server_id
 
 A, B, C, D, E = names_of(5)

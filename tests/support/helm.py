@@ -11,9 +11,9 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from harness.emulator.helm.charts import ChartUpgrade, read_upgrade
 from harness.emulator.helm.command import parse_helm_command
 from harness.emulator.helm.options import SET_OPTIONS
+from harness.emulator.helm.upgrade import ChartUpgrade, read_upgrade
 from tests.support.lab.real_kubernetes import INSTALL_DIR
 
 REAL_HELM = {"Helm 3": INSTALL_DIR / "clients/oldest/bin/helm", "Helm 4": INSTALL_DIR / "clients/newest/bin/helm"}

@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
-from harness.cluster.recording import (
+from harness.cluster.runs.recording import (
     Margin,
     MarkKind,
     RecordedAttempt,

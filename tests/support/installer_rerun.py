@@ -29,7 +29,7 @@ from harness.executor import LabExecutor
 from harness.executors.kube import executor, node_directory
 from harness.procedures.request import PlanRequest, build_plan, record_fields_for_plan
 from harness.procedures.steps import nodes
-from harness.scenario import waits
+from harness.scenario import session
 from tests.support.cli import ovnswap
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import Lab
@@ -161,7 +161,7 @@ def make_leader(cluster: LabExecutor, database: Database, node: str) -> None:
         assert cluster.inject(Fault(FaultKind.PAUSE, (leader,)))
         scenario.leader(cluster, database)
         assert cluster.inject(Fault(FaultKind.RESUME, (leader,)))
-        waits.wait_until_healthy(cluster)
+        session.wait_until_healthy(cluster)
     raise AssertionError(f"{node} did not become the leader of {database}")
 
 

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 
 from harness.cluster import ClusterView, Database, health
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.invariants.base import Reason, RunNote, Violation
 
 _START, _END = r"(?<![\w-])(?<!\w\.)", r"(?![\w-]|\.\w)"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.cluster import DATABASES
-from harness.cluster.northd_lock import ACTIVE_STATUS, REQUEUE
+from harness.cluster.northd import ACTIVE_STATUS, REQUEUE
 from harness.executor import LabExecutor
 from harness.scenario import labelled_nodes, leader
 

@@ -15,8 +15,8 @@ from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.page import Page
-from harness.report.rehearsal_page import rehearsal_page
-from harness.report.rehearsal_parts.lab_origin import LabOrigin
+from harness.report.rehearsal.lab import LabOrigin
+from harness.report.rehearsal.page import rehearsal_page
 from tests.support.html_page import recording
 from tests.support.messages import build_reasons
 

@@ -11,7 +11,7 @@ from itertools import permutations
 from typing import Any, TypeVar
 
 from harness.cluster import ClusterView, Database, Node, NodeFiles, Pod, Report, RolloutStatus
-from harness.cluster.client_ports.probes import PortProbe, PortState
+from harness.cluster.client_port_probes import PortProbe, PortState
 from harness.errors import WaitTimeout
 from harness.executor import Capability, Reply, Timing
 from tests.support.views import Cluster

@@ -409,7 +409,7 @@ ROWS = (
     Row(
         "P1 to P6, P15",
         "script",
-        patch("harness.runbooks.execution.script_run._MEMBERSHIP_RULES", ()),
+        patch("harness.runbooks.execution.result._MEMBERSHIP_RULES", ()),
         {
             "script that rebuilds": ("P1 P2 P5 P6", stop_servers_in_script),
             "script without leader": ("P15", delete_node_in_script),

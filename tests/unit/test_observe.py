@@ -14,7 +14,7 @@ from harness.invariants import Invariant
 from harness.procedures import steps
 from harness.procedures.planning import lookup
 from harness.procedures.repair import repair
-from harness.scenario import waits
+from harness.scenario import session
 from tests.support.views import names_of
 
 A, B, C, D = names_of(4)
@@ -84,7 +84,7 @@ def test_observe_has_outcome_if_cluster_stays_broken(create):
         cluster.inject(Fault(FaultKind.NODE_DOWN, (B, C)))
         cluster.sleep(30)
     scenario.assert_violates(observation.outcome, "P1", "L1")
-    assert observation.outcome.stall() > waits.HEALTHY_TIMEOUT
+    assert observation.outcome.stall() > session.HEALTHY_TIMEOUT
 
 
 def test_observe_starts_without_quorum(create):
@@ -93,7 +93,7 @@ def test_observe_starts_without_quorum(create):
     cluster.sleep(30)
     with scenario.observe(cluster) as observation:
         cluster.inject(Fault(FaultKind.NODE_UP, (B, C)))
-        waits.wait_until_healthy(cluster)
+        session.wait_until_healthy(cluster)
         cluster.sleep(60)
     scenario.assert_end(observation.outcome)
 

@@ -11,8 +11,7 @@ from hypothesis import strategies as st
 
 from harness import executors
 from harness.executors.kind import requirements
-from harness.report.scenario_runs import RunConditions, RunLog, RunMetrics
-from harness.report.scenario_summary import format_summary
+from harness.report.pytest_summary import RunConditions, RunLog, RunMetrics, format_summary
 from harness.util.hypothesis_settings import SETTINGS_ATTRIBUTE, adapt_to_clusters
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT

@@ -9,7 +9,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster, scenario
 from harness.cluster import CENTRAL
-from harness.scenario import waits
+from harness.scenario import session
 from tests.support.views import C
 
 
@@ -28,7 +28,7 @@ def test_restore_missing_pods_restores_pod_of_running_member(cluster):
 
     scenario.restore_missing_pods(cluster)
 
-    waits.wait_until_healthy(cluster)
+    session.wait_until_healthy(cluster)
     assert cluster.view().central_pod(C) is not None
 
 

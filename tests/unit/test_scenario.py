@@ -15,7 +15,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.invariants import Invariant
 from harness.procedures import documented, guarded, steps
-from harness.report.scenario_runs import RunConditions, RunLog, collect
+from harness.report.pytest_summary import RunConditions, RunLog, collect
 from harness.runner import Pace
 from harness.runner.explain import remedies
 from tests.support.cli import OLD_NODE

@@ -9,15 +9,20 @@ from typing import TYPE_CHECKING
 import click
 
 from harness.cli.change_output import read_receipt
-from harness.cli.commands._stop import check_stop
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.collected import refusing_collected_state
-from harness.cli.inputs.snapshot import ClusterSnapshot, source_lines, take_snapshot
+from harness.cli.inputs.snapshot import ClusterSnapshot, refusing_collected_state, source_lines, take_snapshot
 from harness.cli.inputs.stated_cluster import read_max_stall
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import FILE, combine_options, files_argument, output_options, source_options
-from harness.cli.options.stall import max_stall_option
+from harness.cli.node_stop import check_stop
+from harness.cli.options.common import (
+    FILE,
+    accept_option,
+    combine_options,
+    files_argument,
+    max_stall_option,
+    output_options,
+    source_options,
+)
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments, suggest
@@ -28,21 +33,20 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.errors import ExitCode, OvnswapError, PlanStale, Refused
 from harness.operations import connection
 from harness.operations.apply import REQUIRED_ROLES
-from harness.operations.backups.port_checks import preview_ports
-from harness.operations.backups.restore_difference import with_comparison
+from harness.operations.backups.restore_checks import with_comparison
 from harness.operations.capabilities import check_capabilities
-from harness.operations.history import inspect_cluster
+from harness.operations.inspection import inspect_cluster
 from harness.operations.replan import replan, require_rehearsal
+from harness.operations.verify.ports import preview_ports
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import stale_input, storage
-from harness.procedures.notes.installer import find_tool_to_suspend
-from harness.procedures.notes.timing import Task
-from harness.procedures.plan import Plan
-from harness.procedures.planning.step_checks import SIMULATION
+from harness.procedures.diagnosis.conditions import pasted_input, storage
+from harness.procedures.notes import find_tool_to_suspend
+from harness.procedures.plan import Plan, Task
+from harness.procedures.planning.validation import SIMULATION
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import receipt
 from harness.rehearsal.durations import estimate_durations
-from harness.report.text import format_checklist, go_conditions
+from harness.report.status_text import format_checklist, go_conditions
 from harness.report.wording import format_lowest_tolerance
 from harness.util.durations import format_minutes
 
@@ -170,7 +174,7 @@ def _read_tasks(plan: Plan | PlanStale) -> tuple[Task, ...]:
 def _format_conditions(view: ClusterView, checks: list[Check], tasks: tuple[Task, ...]) -> str:
     """Return the "if" clauses that follow the verdict GO, or "" if it is unconditional."""
     conditions = ["if every server's storage is healthy"] if storage.detect_unqueried_storage.detect(view) else []
-    if stale_input.detect_unrecognized_input.detect(view):
+    if pasted_input.detect_unrecognized_input.detect(view):
         conditions.append("if the unrecognized input line is harmless")
     conditions += go_conditions(checks)
     if tool := find_tool_to_suspend(view, tasks):

@@ -22,11 +22,11 @@ from harness.manual import document_sections
 from harness.manual.topics import format_details, load_details, remove_links
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report.wrapping import wrap_text
+from harness.report.layout import wrap_text
 
 if TYPE_CHECKING:
     from harness.invariants import Invariant
-    from harness.procedures.safety_rules import SafetyRule
+    from harness.procedures.rules.catalogue import SafetyRule
     from harness.procedures.steps import Step
 
 _LISTS = ("faults", "topics")
@@ -91,7 +91,7 @@ def other_explanations() -> list[Explanation]:
     are loaded only when an ID is requested.
     """
     from harness.invariants import CATALOGUE
-    from harness.procedures.safety_rules import RULES
+    from harness.procedures.rules.catalogue import RULES
     from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
@@ -139,7 +139,7 @@ def _explain_supported_commands() -> Explanation:
 
 def _explain_safety_rule(rule: SafetyRule) -> Explanation:
     from harness.procedures.rules.base import NotEnforced
-    from harness.procedures.safety_rules import Route
+    from harness.procedures.rules.catalogue import Route
     from harness.procedures.steps import Step
 
     routes = []

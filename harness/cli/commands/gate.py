@@ -11,16 +11,22 @@ from pathlib import Path
 
 import click
 
-from harness.cli._protected_files import check_not_protected
 from harness.cli.inputs import programs
-from harness.cli.inputs.gate_input import GateInput, build_program, load_subjects
-from harness.cli.inputs.gate_job import GateJob, load_job
-from harness.cli.inputs.paths import is_existing_input
+from harness.cli.inputs.files import is_existing_input
+from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
 from harness.cli.inputs.programs import read_file
 from harness.cli.options.budget import apply_min_coverage, at_least_option
-from harness.cli.options.common import DIRECTORY, FILE, PATH, details_option, from_option, output_options, shared_option
+from harness.cli.options.common import (
+    DIRECTORY,
+    FILE,
+    PATH,
+    details_option,
+    from_option,
+    max_stall_option,
+    output_options,
+    shared_option,
+)
 from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
-from harness.cli.options.stall import max_stall_option
 from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
     PROGRESS_INTERVAL,
@@ -30,37 +36,36 @@ from harness.cli.output import (
     write,
     write_atomically,
 )
+from harness.cli.protected_files import check_not_protected
 from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
-from harness.gate import corpus_stage, program_result
+from harness.gate import corpus_stage
+from harness.gate import result as gate_result
 from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals, parse_approvals
-from harness.gate.baselines.error import UnusableBaseline
-from harness.gate.baselines.inherited_gaps import inherit_gaps
+from harness.gate.baselines.inheritance import inherit_gaps
 from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.cases.selection import CaseSelection, Shard
-from harness.gate.changes.changed_files import select_procedures
-from harness.gate.changes.changed_settings import ChangedSettings
+from harness.gate.changed_files import ChangedSettings, select_procedures
 from harness.gate.mutation import scoring
 from harness.gate.mutation.runs import MutantResult
-from harness.gate.program_result import ControllerReport
 from harness.gate.report.github import SUMMARY_LIMIT, format_annotations, format_job_summary, format_program_annotation
+from harness.gate.report.json_data import gate_data, overall_verdict
 from harness.gate.report.junit import format_junit
 from harness.gate.report.mutants import format_mutation_scores, mutants_data
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_gate_report, gate_data, overall_verdict
-from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.gate.settings import GateSettings, PullRequest
-from harness.gate.subject import Subject, match_built_in_procedures
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult
+from harness.gate.settings import CaseSelection, GateSettings, PullRequest, Shard
+from harness.gate.subject import Subject, UnusableBaseline, match_built_in_procedures
 from harness.operations.settings import state_directory
 from harness.pasted.collect import is_cluster_file
 from harness.project.find import CONFIG_FILE
-from harness.rehearsal.dask_workers import connect_workers
 from harness.rehearsal.faults.catalogue import get_fault
+from harness.rehearsal.worker_pool import connect_workers
 from harness.report import json_data
 from harness.report.page import render
 from harness.runbooks import reader
-from harness.runbooks.formats.program_files import is_program, is_saved_plan, read_file_start
+from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
 from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
 from harness.util.signals import stop_on_signals
@@ -457,7 +462,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[
             "\n".join(line for item in results.items() for line in script_campaign.format_script_results(*item)),
             options.path,
         )
-    return program_result.overall_exit_code(
+    return gate_result.overall_exit_code(
         apply_min_coverage(result.exit_code, result.coverage_level, options.at_least) for result in results.values()
     )
 
@@ -473,7 +478,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
         raise BadInput(f"cannot run a controller on this machine: {reason}")
     from harness.cli.controller_gate import run_controller_gate
     from harness.gate.controllers import campaign
-    from harness.gate.controllers.single_run import Controller
+    from harness.gate.controllers.controller import Controller
 
     manifests = gate_options.manifests and gate_options.manifests.absolute()
     controller = Controller(command, Path.cwd(), manifests, gate_options.max_stall)
@@ -615,7 +620,7 @@ def _format_results(
         case "json":
             result = gate_data(results)
             if program_runs:
-                code = program_result.overall_exit_code(
+                code = gate_result.overall_exit_code(
                     [EXIT_CODES[overall_verdict(results)], *(program.code for program in program_runs)]
                 )
                 verdicts = {code: verdict for verdict, code in EXIT_CODES.items()}

@@ -14,43 +14,40 @@ import click
 from harness.cli.change_output import terminal_callbacks
 from harness.cli.inputs import kubeconfig, snapshot
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import combine_options, files_argument, source_options
+from harness.cli.options.common import accept_option, combine_options, files_argument, source_options
 from harness.cli.options.run import RunOptions, allow_commands_option, control_options, run_output_options
 from harness.cli.options.verbs import PlanGroup, add_saved_plan_command, add_verbs
 from harness.cli.output import print_message
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, nb_leader, northd_lock, rollout_order
-from harness.cluster.client_ports.probes import PortProbe
-from harness.cluster.client_ports.problems import (
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, NodeFiles, nb_leader, northd, rollout_order
+from harness.cluster.client_port_probes import PortProbe
+from harness.cluster.client_ports import (
     MANUAL_CHECK,
     describe_unchecked_ports,
     find_port_problems,
     ignore_departing_member,
 )
 from harness.cluster.database_copy import reason_to_keep_files
-from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.reversible import MEMBERSHIP_VERBS
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, ProcedureName
 from harness.cluster.run_record import DONE, STARTED, STOPPED, unfinished, utc_now
 from harness.cluster.transfer_risk import can_end_stall, can_transfer_stop_leader
 from harness.errors import NothingToDo, OvnswapError, PlanStale, Refused
 from harness.export.commands import build_step_commands, find_step_location
-from harness.export.guarded_commands import move_leader_off
-from harness.export.leader_files import check_leader_files
+from harness.export.guarded_commands import check_leader_files, move_leader_off
 from harness.export.rollback import Rollback, find_rollbacks, format_standalone
 from harness.operations import apply
 from harness.operations.apply import check_release
-from harness.operations.backups.rebuild_progress import add_initial_progress
 from harness.operations.custom.local_commands import allow_commands
+from harness.operations.custom.own_steps import StepRecorder, with_pending_steps
 from harness.operations.custom.start_checks import add_start_checks
-from harness.operations.custom.step_records import StepRecorder, with_pending_steps
 from harness.operations.execution import create_run_record
-from harness.procedures.custom.pending_steps import PendingSteps
-from harness.procedures.notes.timing import NoteTiming, select_tasks
-from harness.procedures.plan import Plan
-from harness.procedures.remedies import build_plan_with_remedies
+from harness.operations.run_progress import add_initial_progress
+from harness.procedures.advice.search import build_plan_with_remedies
+from harness.procedures.custom.own_steps import PendingSteps
+from harness.procedures.plan import NoteTiming, Plan, select_tasks
 from harness.procedures.request import PlanRequest
+from harness.procedures.rules.catalogue import LOCK_FREE
+from harness.procedures.rules.client_ports import probe_members
 from harness.procedures.rules.printed import RuleCheck
-from harness.procedures.safety_rules import LOCK_FREE
 from harness.procedures.steps import (
     AwaitInOrder,
     AwaitVoter,
@@ -63,12 +60,11 @@ from harness.procedures.steps import (
     SetAside,
     Step,
 )
-from harness.procedures.steps.client_ports import probe_members
 from harness.procedures.steps.command_lines import await_checker, find_leader_pod_name, in_pod, transfer_leadership
 from harness.procedures.steps.transfer import can_transfer
 from harness.report.plan_text import assign_phases
-from harness.report.port_text import format_port_lines
-from harness.report.text import check_lines
+from harness.report.run_outcome import format_port_lines
+from harness.report.status_text import check_lines
 from harness.report.wording import format_margin, short_subject
 from harness.runner import Progress, Runner
 from harness.runner.runner import procedure_option
@@ -359,10 +355,10 @@ def _northd_handover_lines(step: Step, view: ClusterView) -> list[str]:
     if not isinstance(step, RollNextPod) or (central := view.workload(CENTRAL)) is None:
         return []
     victim = rollout_order.next_victim(view, central)
-    if victim is None or victim.node is None or not northd_lock.is_handover_needed(view, [victim.node]):
+    if victim is None or victim.node is None or not northd.is_handover_needed(view, [victim.node]):
         return []
-    _, incomplete = northd_lock.partition_pods(view)
-    script = northd_lock.build_northd_script(*northd_lock.REQUEUE)
+    _, incomplete = northd.partition_pods(view)
+    script = northd.build_northd_script(*northd.REQUEUE)
     # Where a transfer can stop the leader, the step's own commands choose the order of the two databases.
     commands = [] if can_transfer_stop_leader(view) else [move_leader_off(view, [victim.node], Database.SB)]
     commands += [in_pod(view, pod.name, f"sh -c {word(script)}") for pod in incomplete]

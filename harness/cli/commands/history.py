@@ -7,22 +7,22 @@ from pathlib import Path
 
 import click
 
-from harness.cli._protected_files import check_different_files
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig
 from harness.cli.options.common import FILE, cluster_options, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, print_message, write
+from harness.cli.protected_files import check_different_files
 from harness.cluster.run_record import NO_EFFECT
 from harness.errors import BadInput, parsing_file
-from harness.operations.history import last_record, read_current_runs, read_events
+from harness.operations.history import read_current_runs
+from harness.operations.journals import last_record, read_events
 from harness.operations.settings import state_directory
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
+from harness.report.layout import align_columns, wrap_text
 from harness.report.page import render
 from harness.report.run_history import is_lab_run, past_run_lines, past_run_page
-from harness.report.text import align_columns
-from harness.report.wrapping import wrap_text
 from harness.runner.journal import read
 from harness.util.quoting import clean
 

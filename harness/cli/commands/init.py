@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 from pathlib import Path
 
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.inputs.pytest_config import find_pytest_config
 from harness.cli.output import print_message
 from harness.errors import BadInput
 from harness.project.config import MAX_MEMBERS, format_config
@@ -30,6 +30,17 @@ _SOURCES = {
     ".gitignore": "examples/gitignore",
 }
 """Maps each file of a new project to the shipped file that it is a copy of."""
+
+_SECTIONS = {
+    "pytest.toml": None,
+    ".pytest.toml": None,
+    "pytest.ini": None,
+    ".pytest.ini": None,
+    "pyproject.toml": r"\[\s*tool\.pytest\b|(tool\.)?pytest\.\w",
+    "tox.ini": r"\[pytest\]",
+    "setup.cfg": r"\[tool:pytest\]",
+}
+"""pytest's configuration files in order of precedence. A shared file counts only if a line matches the pattern."""
 
 
 @click.command(cls=SectionCommand)
@@ -116,3 +127,20 @@ def _write_new_file(path: Path, content: bytes) -> None:
         raise BadInput(f"cannot write {path}: {error.strerror or error}", todo="choose another directory") from None
     else:
         click.echo(f"written: {path}")
+
+
+def find_pytest_config(directory: Path) -> Path | None:
+    """Return the file that configures pytest in ``directory``, or None.
+
+    Like pytest, this also searches the parent directories. A new pytest.ini would disable the settings in that file.
+    """
+    resolved = directory.resolve()
+    for parent in (directory, *resolved.parents):
+        for name, section in _SECTIONS.items():
+            try:
+                text = (parent / name).read_text(encoding="utf-8", errors="replace")
+            except OSError:
+                continue
+            if section is None or re.search(rf"(?m)^\s*({section})", text):
+                return parent / name
+    return None

@@ -19,16 +19,16 @@ import click
 from click.core import ParameterSource
 
 from harness.cli.help_text import SectionGroup
-from harness.cli.inputs.paths import is_existing_input
+from harness.cli.inputs.files import is_existing_input
 from harness.cli.options.common import FILE, PATH, lab_options
 from harness.cli.output import can_redraw, check_writable, print_message, progress_console, write
 from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
 from harness.util import extras
+from harness.util.files import TextFiles
 from harness.util.quoting import clean
 from harness.util.signals import block_signals, handle_signals
-from harness.util.text_files import TextFiles
 
 COMMAND = "harness.lab.command"
 """The key in click's ``Context.meta`` for the command after ``--``."""
@@ -175,11 +175,11 @@ def lab(
 def status(watch: bool) -> None:
     """Show the running lab's members, fault tolerance and client writes."""
     with block_signals():
-        from harness.emulator import client as lab_client
-    folder = lab_client.find_running_lab(os.environ)
+        from harness.emulator import running_labs
+    folder = running_labs.find_running_lab(os.environ)
 
     def fetch_status() -> list[str]:
-        return list(lab_client.send_request(folder, "status", {})["lines"])
+        return list(running_labs.send_request(folder, "status", {})["lines"])
 
     if not watch:
         write("\n".join(fetch_status()), None)
@@ -218,9 +218,9 @@ def fault(kind: str, nodes: tuple[str, ...]) -> None:
     nodes.
     """
     with block_signals():
-        from harness.emulator import client
+        from harness.emulator import running_labs
     request = {"fault": FaultKind.MEND.value if kind == "clear" else kind, "nodes": nodes}
-    changed = client.send_request(client.find_running_lab(os.environ), "fault", request)["changed"]
+    changed = running_labs.send_request(running_labs.find_running_lab(os.environ), "fault", request)["changed"]
     print_message(
         f"done: {' '.join((kind, *nodes))}"
         if changed
@@ -239,16 +239,16 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
     event runs in the background, in cluster time. Without NAME, this lists the available events.
     """
     with block_signals():
-        from harness.emulator import client, machine_events
+        from harness.emulator import machine_events, running_labs
     path = file or machine_events.BUILTIN_EVENTS
     text = TextFiles().read(str(path), "--from")
     events = machine_events.parse_events(text, path.name)
     if name is None and not wait:
         write("\n".join(f"{event_name:12} {definition.says}" for event_name, definition in events.items()), None)
         return
-    folder = client.find_running_lab(os.environ)
+    folder = running_labs.find_running_lab(os.environ)
     request = {"name": name or "", "text": text, "source": path.name}
-    response, printed = client.send_request(folder, "event", request), 0
+    response, printed = running_labs.send_request(folder, "event", request), 0
     while True:
         for line in response["lines"]:
             print_message(line)
@@ -256,7 +256,7 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
         if response["over"] or not wait:
             return
         time.sleep(POLL_INTERVAL)
-        response = client.send_request(folder, "event", {"since": printed})
+        response = running_labs.send_request(folder, "event", {"since": printed})
 
 
 def _build_replay_command(context: click.Context, source: ClusterSource, spec: ClusterSpec) -> list[str]:
@@ -291,7 +291,7 @@ def _run_practice_session(
         from harness.emulator.protocols import LabCluster
         from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
         from harness.report.page import render
-        from harness.report.uncopied_problems import UNCOPIED_LABEL, describe_uncopied
+        from harness.report.rehearsal.lab import UNCOPIED_LABEL, describe_uncopied
         from harness.report.wording import INCONCLUSIVE_OUTCOME
     lab = cast(LabCluster, lab)  # Both BACKENDS implement this protocol.
     backends.prepare(lab)
@@ -369,7 +369,7 @@ def _run(command: Sequence[str], environment: Mapping[str, str]) -> int:
     find the real ssh in its PATH.
     """
     with block_signals():
-        from harness.emulator.descendants import create_marker, terminate_descendants
+        from harness.emulator.workspace import create_marker, terminate_descendants
     marker = create_marker()
     running: subprocess.Popen[bytes] | None = None
     with handle_signals(lambda _number, _frame: None, (signal.SIGINT,)):  # Leave SIGINT to the command.

@@ -24,18 +24,23 @@ from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode, parsing_file
-from harness.gate.not_simulated import drop_executed_lines, explain_not_simulated, lint_exit_code
-from harness.gate.predictions import PREDICTING_RULES, downgrade_predictions
+from harness.gate.lint_findings import (
+    PREDICTING_RULES,
+    downgrade_predictions,
+    drop_executed_lines,
+    explain_not_simulated,
+    lint_exit_code,
+)
 from harness.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.procedures.plan import is_python_procedure
 from harness.report import json_data
 from harness.runbooks import reader
 from harness.runbooks.error_tags import ReadFailure, RunbookProblem
-from harness.runbooks.formats import exported_plans, program_files, source_file
+from harness.runbooks.formats import exported_plans, source_file
 from harness.runbooks.lint import ERROR, LintFinding, report
 from harness.runbooks.lint import lint as runbook_lint
 from harness.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
-from harness.runbooks.reader import Runbook
+from harness.runbooks.runbook import Runbook
 
 
 def _read_procedures(
@@ -144,7 +149,7 @@ def _read_or_run(
     analyze a program, only the run's findings are returned.
     """
     file, node = options.file, options.node
-    bound, parse_error, is_program = list[tuple[Runbook, ClusterView]](), None, program_files.is_program(file)
+    bound, parse_error, is_program = list[tuple[Runbook, ClusterView]](), None, source_file.is_program(file)
     try:
         bound = _bind_procedures(context, source, content, options)
     except BadInput as error:
@@ -165,7 +170,7 @@ def _read_or_run(
         if (
             not should_run
             and procedures[0].fits
-            and program_files.can_interpret(file)
+            and source_file.can_interpret(file)
             and all(result.level != ERROR or result.rule in PREDICTING_RULES for result in findings)
         ):
             should_run, primary, node = True, procedures[0], procedures[0].node.name

@@ -9,36 +9,47 @@ from pathlib import Path
 import click
 
 from harness.cli import suggestions
-from harness.cli._restore_exports import check_restore_export
 from harness.cli.inputs import kubeconfig
 from harness.cli.inputs.cluster_source import ClusterSource
-from harness.cli.inputs.collected import refusing_collected_state
-from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
+from harness.cli.inputs.snapshot import (
+    ClusterSnapshot,
+    print_assumptions,
+    refusing_collected_state,
+    source_lines,
+    take_snapshot,
+)
 from harness.cli.inputs.stated_cluster import read_default_releases, read_max_stall
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import combine_options, details_option, files_argument, output_options, source_options
-from harness.cli.options.stall import max_stall_option
+from harness.cli.options.common import (
+    accept_option,
+    combine_options,
+    details_option,
+    files_argument,
+    max_stall_option,
+    output_options,
+    source_options,
+)
 from harness.cli.options.verbs import VerbGroup, add_verbs
 from harness.cli.output import AS_YAML, check_writable, print_message, show, write
 from harness.cli.suggestions import add_cluster_arguments, add_cluster_arguments_to_checks
 from harness.cluster import ClusterView, Fact, Versions
-from harness.cluster.lab_versions import select_lab_versions
+from harness.cluster.backups.backup_file import FORMAT_SUFFIXES, detect_compression
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.running_releases import select_lab_versions
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput, ExitCode
 from harness.export import plan_json
 from harness.export.cluster_identity import ClusterIdentity
 from harness.export.commands import step_command_lines
 from harness.operations.custom.start_checks import add_start_checks
-from harness.procedures.plan import Plan
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.advice.search import build_plan_with_remedies
+from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.planning.lookup import LookupFailure
-from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
+from harness.procedures.steps import CompareBackup, RestoreBackup
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data
+from harness.report.layout import wrap_if_prose
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
-from harness.report.wrapping import wrap_if_prose
 from harness.util.quoting import quote_path
 
 FORMATS = ("table", "json", "sh", "md")
@@ -143,8 +154,8 @@ def _select_recorded_releases(context: click.Context, view: ClusterView) -> Vers
 def _create_plan(request: PlanRequest, snapshot: ClusterSnapshot, source: ClusterSource) -> Plan:
     try:
         if source.is_cluster and request.verb in (PlanVerb.RESTORE, PlanVerb.RECOVER):
-            from harness.operations.backups.port_checks import add_port_preview
-            from harness.operations.backups.restore_difference import with_comparison
+            from harness.operations.backups.restore_checks import with_comparison
+            from harness.operations.verify.ports import add_port_preview
 
             with kubeconfig.open_cluster(source.options) as executor:
                 request = with_comparison(request, executor)
@@ -249,6 +260,28 @@ def _format_plan(
     else:
         lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands)
     return lines + [StyledLine(part) for line in source_lines(snapshot) for part in wrap_if_prose(line)]
+
+
+def check_restore_export(plan: Plan) -> None:
+    """Raise :class:`BadInput` if the commands could not read the backup, and warn if they re-create every row."""
+    for step in plan.steps:
+        if isinstance(step, CompareBackup):
+            _require_suffix(Path(step.file))
+        elif isinstance(step, RestoreBackup):
+            print_message(
+                "warning: only ovnswap apply can write a difference. These commands re-create every row, which can "
+                "interrupt the traffic of all pods. To avoid that, add --offline"
+            )
+
+
+def _require_suffix(path: Path) -> None:
+    compression = detect_compression(path)
+    if compression and FORMAT_SUFFIXES.get(path.suffix) != compression:
+        raise BadInput(
+            f"{path} is compressed with {compression}, but its name does not show that",
+            why="the exported commands select the decompressor by the suffix",
+            todo=f"ovnswap convert {quote_path(path)} NEW_FILE, then pass NEW_FILE",
+        )
 
 
 add_verbs(plan, _options, _plan)

@@ -17,12 +17,10 @@ from harness.cli import rehearsal_output
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.files import plan_as_json, reject_cluster_file
-from harness.cli.inputs.initial_leaders import select_leaders
 from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
-from harness.cli.inputs.plan_size import with_plan_size
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
-from harness.cli.inputs.recorded_releases import find_recorded_releases
+from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
 from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
 from harness.cli.options.common import (
@@ -32,20 +30,20 @@ from harness.cli.options.common import (
     details_option,
     files_argument,
     help_section,
+    max_stall_option,
     output_options,
     run_options,
 )
 from harness.cli.options.run import reconstruct_command
-from harness.cli.options.sources import is_option_set
-from harness.cli.options.stall import max_stall_option
 from harness.cli.options.stubs import select_stubs, stub_option
+from harness.cli.options.values import is_option_set
 from harness.cli.options.verbs import PLAN_EXTENSIONS, FileGroup, adapt_lab_to_request, add_verbs
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.rehearsal_output import RehearseOptions, live_events
 from harness.cluster import Versions
-from harness.cluster.event_tags import IMPACT_EVENTS
+from harness.cluster.problems import WRITE_STALL
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.runs.symptom import WRITE_STALL
+from harness.cluster.runs.events import IMPACT_EVENTS
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.stubs import describe_stubs, get_stubs
 from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout, parsing_file
@@ -64,16 +62,15 @@ from harness.rehearsal.replay import replay_case
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
-from harness.report.rehearsal_parts.lab_origin import LabOrigin
-from harness.report.rehearsal_parts.stalls import format_run_stalls
-from harness.report.rehearsal_text import event_log_lines, explanation_lines, format_event, replay_command, summary_data
+from harness.report.rehearsal.json_data import summary_data
+from harness.report.rehearsal.lab import LabOrigin, format_releases, serialize_releases, serialize_uncopied
+from harness.report.rehearsal.stalls import format_run_stalls
+from harness.report.rehearsal.text import event_log_lines, explanation_lines, format_event, replay_command
 from harness.report.switch_text import format_run_restarts
-from harness.report.tested_releases import format_releases, serialize_releases
-from harness.report.uncopied_problems import serialize_uncopied
 from harness.runbooks.formats import source_file
 from harness.runbooks.formats.exported_plans import is_export
+from harness.util.files import TextFiles
 from harness.util.signals import block_signals
-from harness.util.text_files import TextFiles
 
 if TYPE_CHECKING:
     from harness.cli.inputs.runbooks import SelectedRunbook
@@ -300,9 +297,9 @@ def _rehearse(
         max_stall=context.params["max_stall"],  # It may now come from ovnswap.toml.
     )
     if runbook is not None:
-        from harness.cli import _export_rehearsal
+        from harness.cli import export_rehearsal
 
-        case = _export_rehearsal.add_export(case, runbook, source.backend)
+        case = export_rehearsal.add_export(case, runbook, source.backend)
     selection = (runbook.node, runbook.verb) if runbook else ("", "")
     replay_arguments = ReplayArguments(
         file or change.subject,
@@ -346,9 +343,9 @@ def _rehearse(
     try:
         if source.backend == "kind":
             with block_signals():
-                from harness.cli import _kind_rehearsal
+                from harness.cli import kind_rehearsal
             request = replace(request, case=replace(case, planned_faults=planned_faults))
-            context.exit(_kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
+            context.exit(kind_rehearsal.run(request, options, keep=context.params["keep_cluster"]))
         context.exit(_run_all(request, options, LabOrigin(lab.collected_at, lab.assumptions, source.is_stated)))
     except BaselineFailed as error:
         error.todo = f"show the event log: {replay_command(case, replay_arguments)}"
@@ -377,7 +374,7 @@ def _run_all(request: RehearsalRequest, options: RehearseOptions, origin: LabOri
     """Run the full rehearsal. An export whose text cannot be executed does not pass, even if its steps do."""
     if request.case.export is None:
         return rehearsal_output.run(request, options, origin)
-    from harness.cli._export_rehearsal import check_export
+    from harness.cli.export_rehearsal import check_export
 
     case = check_export(request.case)
     omission = "" if case.export else "the lab cannot execute the export"
@@ -574,7 +571,7 @@ def _run_once(
             if case.export is None:
                 summary = replay_case(translate_to_backend(case, backend), backend, recorder)
             else:
-                from harness.cli._export_rehearsal import run_once
+                from harness.cli.export_rehearsal import run_once
 
                 summary = run_once(case)
     except WaitTimeout as timeout:

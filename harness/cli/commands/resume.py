@@ -9,8 +9,7 @@ import click
 from harness.cli.change_output import print_result, terminal_callbacks
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import PATH, acceptance_options, cluster_options, combine_options
+from harness.cli.options.common import PATH, accept_option, acceptance_options, cluster_options, combine_options
 from harness.cli.options.procedure import continue_with_option
 from harness.cli.options.run import RunOptions, control_options, run_output_options
 from harness.cli.options.values import ClusterOptions

@@ -11,12 +11,11 @@ import click
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs.cluster_source import ClusterSource
 from harness.cli.inputs.snapshot import ClusterSnapshot, print_assumptions, source_lines, take_snapshot
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import details_option, files_argument, output_options, source_options
+from harness.cli.options.common import accept_option, details_option, files_argument, output_options, source_options
 from harness.cli.output import check_writable, show, write
 from harness.cli.suggestions import add_cluster_arguments
 from harness.errors import BadInput, ExitCode
-from harness.report import json_data, text
+from harness.report import json_data, status_text
 from harness.report.status import StatusReport, build_status_report
 
 WATCH_INTERVAL = 5
@@ -96,7 +95,7 @@ def status(
             lines = [
                 *source.example_lines(),
                 "",
-                *text.table_lines(report, wide=form == "wide"),
+                *status_text.table_lines(report, wide=form == "wide"),
                 "",
                 *source_lines(snapshot),
             ]
@@ -125,9 +124,9 @@ def _show(snapshot: ClusterSnapshot, output_format: str | None, path: Path | Non
         print_assumptions(snapshot)
         return report
     lines = add_cluster_arguments(
-        "\n".join([*text.status_lines(report, wide=output_format == "wide"), "", *source_lines(snapshot)])
+        "\n".join([*status_text.status_lines(report, wide=output_format == "wide"), "", *source_lines(snapshot)])
     ).split("\n")
-    if snapshot.age and not text.has_unsafe_verdict(report):
+    if snapshot.age and not status_text.has_unsafe_verdict(report):
         lines[0] = f"{snapshot.age} ago: {lines[0]}"
     show(lines, path)
     return report

@@ -8,8 +8,7 @@ import click
 
 from harness.cli.help_text import SectionCommand
 from harness.cli.inputs import kubeconfig
-from harness.cli.options.acceptance import accept_option
-from harness.cli.options.common import cluster_options, details_option, output_options
+from harness.cli.options.common import accept_option, cluster_options, details_option, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, write
 from harness.cli.suggestions import add_cluster_arguments
@@ -18,7 +17,7 @@ from harness.errors import BadInput, ExitCode
 from harness.operations.backups.files import describe_partial_result, verify_backups
 from harness.operations.verify.cluster import verify_cluster
 from harness.operations.verify.not_checked import describe_incomplete_result, list_unanswered
-from harness.report.text import format_checklist
+from harness.report.status_text import format_checklist
 
 
 @click.command(cls=SectionCommand)

@@ -1,27 +1,34 @@
-"""Determine where a command's cluster comes from: pasted output, a kubeconfig or a lab.
+"""Determine where a command's cluster comes from: pasted output, standard input, a kubeconfig or a lab.
 
 :mod:`.snapshot` reads that cluster, and :mod:`.new_cluster` creates the lab.
 """
 
 from __future__ import annotations
 
+import io
+import os
+import select
+import stat
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
 from harness import executors
 from harness.cli import suggestions
-from harness.cli.inputs import kubeconfig, stdin
-from harness.cli.inputs.paths import expand_directories, has_path_syntax
+from harness.cli.inputs import kubeconfig
+from harness.cli.inputs.files import expand_directories, has_path_syntax
 from harness.cli.inputs.stated_cluster import apply_lab_defaults
 from harness.cli.options.values import ClusterOptions, selected_versions
+from harness.cli.output import print_message
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.util.text_files import display_name
+from harness.util.files import display_name
 
 DEFAULT_BACKEND = "sim"
 """The backend used if no cluster is specified.
@@ -42,6 +49,9 @@ FLAGS_BY_PARAMETER = {
     "status_files": "--status",
     "kube_context": "--context",
 }
+
+IDLE_TIMEOUT = 10
+"""The seconds after which an idle pipe is ignored. Parent processes often leave an unused pipe open."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +110,7 @@ class ClusterSource:
             problem = f"{_flag_for_parameter(cluster_flags[0])} requires --backend kube"
             raise BadInput(problem, todo=suggestions.current_command_with("--backend", "kube", *context_flag))
         has_no_source = backend is None and not is_lab and not {*text} - {"node_ips"} and not files
-        if pipes and has_no_source and stdin.has_input():
+        if pipes and has_no_source and has_input():
             text, files = ["froms", *text], ("-",)
         if backend and text:
             if "backend" not in specified and specified.intersection(text):
@@ -308,3 +318,37 @@ def _check_compatible(specified: set[str], backend: str | None, text: Sequence[s
     for name in unsupported:
         if name in specified:
             raise BadInput(f"{_flag_for_parameter(name)} has no effect with {source}", todo="remove the option")
+
+
+def has_input() -> bool:
+    """Return whether stdin is a file or pipe that contains text. The text remains available for reading.
+
+    Terminals, /dev/null, sockets and closed descriptors do not count as input, because cron, CI and services start
+    programs with them.
+    """
+    stream: Any = sys.stdin and sys.stdin.buffer
+    if isinstance(stream, io.BytesIO):  # An in-process caller supplied the input.
+        return bool(stream.getvalue()[stream.tell() :].strip())
+    try:
+        kind = os.fstat(stream.fileno()).st_mode if stream else 0
+        while stat.S_ISREG(kind) or (stat.S_ISFIFO(kind) and _becomes_readable(stream)):
+            part = stream.peek(1)
+            if not part or part.strip():
+                return bool(part)
+            stream.read(len(part))  # Skip whitespace, which may be the only input.
+    except OSError:  # A replacement for stdin that has no file descriptor, as in tests, also raises this.
+        pass
+    return False
+
+
+def _becomes_readable(pipe: io.BufferedReader) -> bool:
+    """Return whether ``pipe`` has data or reaches end of file within :data:`IDLE_TIMEOUT` seconds."""
+    if select.select([pipe], [], [], 1)[0]:
+        return True
+    print_message(f"waiting up to {IDLE_TIMEOUT} s for standard input")
+    if select.select([pipe], [], [], IDLE_TIMEOUT - 1)[0]:
+        return True
+    print_message(
+        "note: ignoring standard input, because no data arrived; pass - as the file name to wait indefinitely"
+    )
+    return False

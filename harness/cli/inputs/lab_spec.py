@@ -14,7 +14,7 @@ from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.pasted import cluster_spec
-from harness.report.uncopied_problems import format_uncopied
+from harness.report.rehearsal.lab import format_uncopied
 
 
 def build_lab_spec(context: click.Context, source: ClusterSource, *, is_input_described: bool = False) -> ClusterSpec:

@@ -23,7 +23,7 @@ from harness.executor import LabExecutor
 from harness.operations.settings import state_directory
 from harness.pasted.collect import script
 from harness.tape import Tape
-from harness.util import private_files
+from harness.util import files
 from harness.util.signals import block_signals
 
 
@@ -83,7 +83,7 @@ def copy_to_lab(source: ClusterSource) -> ClusterSource:
         )
     path = collected_file_path(context)
     try:
-        private_files.write(path, result.stdout.encode())
+        files.write_private(path, result.stdout.encode())
     except OSError as error:
         raise BadInput(
             f"cannot write {path}: {error.strerror}", todo="set XDG_STATE_HOME to a writable directory"

@@ -16,8 +16,14 @@ from harness.errors import BadInput
 from harness.runbooks import reader
 from harness.runbooks.formats.exported_plans import is_export
 from harness.runbooks.formats.markdown import find_rollback_lines
-from harness.runbooks.formats.program_files import can_interpret, is_program, is_saved_plan, read_file_start
-from harness.runbooks.formats.source_file import find_called_files, read_script
+from harness.runbooks.formats.source_file import (
+    can_interpret,
+    find_called_files,
+    is_program,
+    is_saved_plan,
+    read_file_start,
+    read_script,
+)
 
 
 def read_file(name: str, alternative: str = "") -> bytes:
@@ -85,9 +91,9 @@ def unavailable_reason(name: str = "") -> str:
 
     Documents and shell scripts can always run, because they are interpreted.
     """
-    from harness.runbooks.execution import script_run
+    from harness.runbooks.execution import sandbox_lab
 
-    return "" if name and can_interpret(name) else script_run.sandbox_unavailable_reason()
+    return "" if name and can_interpret(name) else sandbox_lab.sandbox_unavailable_reason()
 
 
 ARGUMENTS = "harness.arguments"

@@ -7,12 +7,11 @@ from dataclasses import dataclass, replace
 
 import click
 
-from harness.cli.options.sources import is_option_set
+from harness.cli.options.values import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Node, health
-from harness.cluster.duplicate_nodes import check_distinct_nodes
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.spec import ClusterSpec
+from harness.cluster.spec import ClusterSpec, check_distinct_nodes
 from harness.errors import BadInput, parsing_file
 from harness.gate.cluster_matrix import with_installation_settings
 from harness.gate.subject import request_for_plan, translate_plan

@@ -9,16 +9,16 @@ import click
 
 from harness.cli.inputs.programs import ARGUMENTS
 from harness.cli.inputs.runbooks import lab_for_runbook
-from harness.cli.options.sources import is_option_set
+from harness.cli.options.values import is_option_set
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
 from harness.rehearsal.case import Case
 from harness.runbooks import reader
-from harness.runbooks.execution.script_run import SANDBOX
+from harness.runbooks.execution.result import SANDBOX
 from harness.runbooks.formats.source_file import read_bytes
-from harness.runbooks.stated_size import apply_stated_size
+from harness.runbooks.stated_nodes import apply_stated_size
 
 
 def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: str, node: str) -> tuple[Script, Case]:

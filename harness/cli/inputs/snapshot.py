@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -15,17 +16,20 @@ from harness.cli.options.values import selected_versions
 from harness.cli.output import print_message
 from harness.cluster import DATABASES, ClusterView, Fact, NodeFiles, Remark
 from harness.cluster.addresses import is_ip
-from harness.cluster.client_ports.problems import list_serving_members
-from harness.errors import BadInput, parsing_file
+from harness.cluster.client_ports import list_serving_members
+from harness.cluster.procedure_names import PlanVerb
+from harness.errors import BadInput, NeedsOutput, Refused, parsing_file
 from harness.operations import connection
+from harness.pasted.caveats import Unread
 from harness.pasted.collect import collection_time
 from harness.pasted.facts import gather_facts
-from harness.pasted.merge import Unread
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.pasted.truncation import trim_truncated
+from harness.procedures.recovery.missing_copies import CopyProblem
+from harness.procedures.request import PlanRequest
 from harness.report.status import IncompleteChange
-from harness.util.text_files import TextFiles, display_name, reject_saved_plan
+from harness.util.files import TextFiles, display_name, reject_saved_plan
 
 STALE_AFTER_HOURS = 2
 """The age in hours at which a cluster file is old enough for verdicts to be prefixed with its age."""
@@ -81,11 +85,8 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
     if source.backend is None:
         return read(source, partly=partly, whole=whole)
     if source.is_cluster:
-        from harness.operations.history import (  # Imported lazily because it loads the runner.
-            find_unread_logs,
-            inspect_cluster,
-            unfinished_change,
-        )
+        from harness.operations.incomplete_change import unfinished_change
+        from harness.operations.inspection import find_unread_logs, inspect_cluster
 
         with kubeconfig.open_cluster(source.options) as executor:
             view, files = inspect_cluster(executor, source.options.accepted)
@@ -100,7 +101,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
             description = connection.describe_cluster(executor)
             return ClusterSnapshot(view, description, files, assumptions, notes=notes, change=change)
     from harness.cli.inputs import new_cluster  # Imported lazily because it loads the simulator.
-    from harness.procedures.steps.client_ports import add_port_probes
+    from harness.procedures.rules.client_ports import add_port_probes
 
     with new_cluster.open_lab(source) as lab:
         view = add_port_probes(lab, lab.view())
@@ -214,3 +215,16 @@ def check_names(view: ClusterView) -> None:
                     why="only lowercase letters, digits, '-' and '.' are allowed",
                     todo="paste the output exactly as kubectl printed it",
                 )
+
+
+@contextmanager
+def refusing_collected_state(snapshot: ClusterSnapshot, request: PlanRequest) -> Iterator[None]:
+    """Raise :class:`Refused` if a recovery cannot be planned from a cluster file, unless an option is at fault."""
+    try:
+        yield
+    except BadInput as error:
+        is_collected = snapshot.view.from_input and snapshot.read_at is not None
+        lacks_files = isinstance(error.needs, NeedsOutput) or error.kind is CopyProblem.NONE_LEFT
+        if is_collected and request.verb == PlanVerb.RECOVER and (lacks_files or not (request.gone or request.node)):
+            raise Refused(error.seen, why=error.why, todo=error.todo) from None
+        raise

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from harness.cli.options.sources import is_option_set
+from harness.cli.options.values import is_option_set
 from harness.cli.output import print_message
 from harness.cluster import Versions
 from harness.cluster.spec import TODAY

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from harness import executors
 from harness.cli.help_text import KUBE_SECTION, LAB_SECTION, PASTED_OUTPUT_SECTION
 from harness.cli.options.completion import complete_members
 from harness.cli.output import AS_YAML
+from harness.cluster.preflight import ACCEPT_OPTION, Acceptance, parse_acceptance
 from harness.cluster.spec import ClusterSpec
 
 Decorator = Callable[[Any], Any]
@@ -311,3 +313,41 @@ procedure_options = combine_options(
     ),
 )
 """The options that select and configure the procedure."""
+
+
+class _AcceptanceText(click.types.StringParamType):
+    def split_envvar_value(self, rv: str) -> Sequence[str]:
+        """Split the environment variable into lines, because a message contains spaces."""
+        return [line for line in rv.splitlines() if line.strip()]
+
+
+def _parse(_context: click.Context, _parameter: click.Parameter, values: tuple[str, ...]) -> tuple[Acceptance, ...]:
+    return tuple(map(parse_acceptance, values))
+
+
+accept_option = shared_option(
+    ACCEPT_OPTION,
+    "accepted",
+    type=_AcceptanceText(),
+    metavar="ID:TEXT",
+    multiple=True,
+    callback=_parse,
+    help="Accept a risk: recent-error:TEXT for errors that contain TEXT, file-not-verified:NODE or "
+    "low-disk-space:NODE. Repeatable.",
+)
+
+
+def _reject_nan(_context: click.Context, _parameter: click.Parameter, value: float | None) -> float | None:
+    if value is not None and math.isnan(value):  # It passes the range check, and no stall would exceed it.
+        raise click.BadParameter("expected a number of seconds")
+    return value
+
+
+max_stall_option = click.option(
+    "--max-stall",
+    type=click.FloatRange(1, 3600),
+    callback=_reject_nan,
+    metavar="SECONDS",
+    help="Fail a simulation in which writes stop for longer without a fault. "
+    "Default: 18 s, without ovn-northd's back-off.",
+)

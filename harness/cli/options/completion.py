@@ -40,7 +40,7 @@ def _membership_by_node(context: click.Context) -> dict[str, bool]:
     from harness.cluster import CENTRAL
     from harness.pasted.reader import read_cluster
     from harness.pasted.transcript import Text
-    from harness.util.text_files import TextFiles
+    from harness.util.files import TextFiles
 
     # Read the whole command line from COMP_WORDS, because click omits the words after the cursor.
     line = split_arg_string(os.environ.get("COMP_WORDS", ""))

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from pathlib import Path
 
-from harness.cli.inputs.paths import expand_directories
+from harness.cli.inputs.files import expand_directories
 from harness.cli.options.budget import parse_duration
 from harness.cli.options.values import ClusterOptions, OptionGroup, selected_versions
 from harness.cli.output import (
@@ -21,8 +21,8 @@ from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE, find_config, list_config_directories
 from harness.project.stated_cluster import StatedCluster, select_stated_cluster
-from harness.report.uncopied_problems import format_uncopied
-from harness.util.text_files import display_name
+from harness.report.rehearsal.lab import format_uncopied
+from harness.util.files import display_name
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,12 +9,12 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from harness.cli._protected_files import check_journal
 from harness.cli.help_text import ADVANCED_SECTION
 from harness.cli.inputs.stated_cluster import read_max_stall
 from harness.cli.options.common import DIRECTORY, FILE, PATH, combine_options, help_section, output_options
 from harness.cli.output import check_writable
-from harness.cluster.logs.acceptance import Acceptance
+from harness.cli.protected_files import check_journal
+from harness.cluster.preflight import Acceptance
 from harness.operations.settings import RunSettings, new_run_stamp
 from harness.operations.stop_control import StopConditions
 from harness.runner import Pace

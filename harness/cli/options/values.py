@@ -1,4 +1,7 @@
-"""Typed containers for parsed option values. :mod:`.common` declares the options for click."""
+"""Typed containers for parsed option values, and the check whether the user has set an option.
+
+:mod:`.common` declares the options for click.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,12 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any, Self
 
+import click
+from click.core import ParameterSource
+
 from harness.cluster import Versions
-from harness.cluster.logs.acceptance import Acceptance
-from harness.cluster.spec import TODAY, ClusterSpec
-from harness.cluster.version_overrides import override_versions
+from harness.cluster.preflight import Acceptance
+from harness.cluster.spec import TODAY, ClusterSpec, override_versions
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,3 +64,9 @@ def selected_versions(options: ClusterOptions, base_versions: Versions = TODAY, 
     Raises :class:`BadInput` if one of these options is invalid.
     """
     return override_versions(base_versions, options.kubernetes, options.kube_ovn, options.ovs, known_ovs=known_ovs)
+
+
+def is_option_set(context: click.Context, parameter: str) -> bool:
+    """Return whether the value comes from the command line, the environment or ovnswap.toml."""
+    sources = (ParameterSource.COMMANDLINE, ParameterSource.ENVIRONMENT, ParameterSource.DEFAULT_MAP)
+    return context.get_parameter_source(parameter) in sources

@@ -21,14 +21,14 @@ from harness.cli.options.common import Decorator, file_names, procedure_options,
 from harness.cli.options.completion import complete_members, complete_non_members
 from harness.cli.options.procedure import bind_procedure, expand_procedure_argument
 from harness.cli.options.values import OptionGroup
-from harness.cluster.backup_file import read_backup
-from harness.cluster.ovs_restart.deferred_lists import DEFER_OPTION
+from harness.cluster.backups.backup_file import read_backup
+from harness.cluster.client_lists import DEFER_OPTION
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, parsing_file
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest
-from harness.util.text_files import TextFiles, display_name
+from harness.util.files import TextFiles, display_name
 
 VERB_OPTION = "--verb"
 """The option whose value, such as ``remove``, must not be mistaken for the verb."""

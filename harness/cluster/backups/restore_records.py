@@ -1,14 +1,14 @@
-"""Find the record of an unfinished restore or recovery, and complete a record that lacks the progress fields."""
+"""The progress of a restore or recovery: its run record, and the identity of the cluster that it has bootstrapped."""
 
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from harness.cluster import health
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, ONLINE, RunRecord
-from harness.cluster.view import CENTRAL, DATABASES, ClusterView
+from harness.cluster.view import CENTRAL, DATABASES, ClusterView, Database
 
 UNKNOWN = "unknown"
 """The method or the cluster ID of a run that did not record it."""
@@ -55,3 +55,19 @@ def _derive_progress(record: RunRecord, view: ClusterView) -> RunRecord:
         return replace(record, method=OFFLINE if total > _MAX_ONLINE_STEPS else ONLINE)
     record = replace(record, method=UNKNOWN, unconfirmed=database)
     return record.with_installed_cluster(record.spare, UNKNOWN) if is_late else record
+
+
+@dataclass(frozen=True, slots=True)
+class InstalledCluster:
+    """A newly bootstrapped Raft cluster, which has the new data of ``database``."""
+
+    database: Database
+    cluster_id: str
+
+    def describe_mismatch(self, view: ClusterView) -> str:
+        """Return a message if the leader belongs to another cluster, or else ""."""
+        leader = view.leader(self.database)
+        if leader is None or leader[1].cluster_id in (None, self.cluster_id):
+            return ""
+        served = leader[1].cluster_id or ""
+        return f"{leader[0]} serves {self.database} cluster {served[:4]}, but the run installed {self.cluster_id[:4]}"

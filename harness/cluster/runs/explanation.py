@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
 
-from harness.cluster.event_tags import Event, StepReference
+from harness.cluster.runs.events import Event, StepReference
 from harness.util.durations import format_clock
 from harness.util.quoting import clean
 

@@ -1,13 +1,24 @@
-"""Parse the command line of ``helm upgrade``. ``options.py`` lists its options."""
+"""Parse the command line of ``helm upgrade``. ``options.py`` lists its options.
+
+The options decide how long Helm waits, and when it considers a workload to be ready. Sources: ``pkg/kube/ready.go`` and
+``pkg/action/upgrade.go`` in Helm 3.19, and ``pkg/cmd/flags.go`` in Helm 4.2.
+
+They also decide whether an upgrade overwrites the fields that kubectl or ovnswap has changed, as the lab always does.
+Helm 3 overwrites them. Helm 4 does too for a release that Helm 3 installed, but uses server-side apply for a release of
+its own, and then fails with a conflict. The lab knows neither who installed the release nor who owns a field. Source:
+``pkg/kube/client.go`` in Helm 4.2.
+"""
 
 from __future__ import annotations
 
 import csv
+import re
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from enum import Enum
 
-from harness.emulator.helm.errors import RejectedByHelm, UnsupportedHelmInput
+from harness.cluster import Workload
 from harness.emulator.helm.options import OPTIONS, SHORT_OPTIONS, Support
 
 _OFF = ("0", "f", "false", "none", "hookonly")
@@ -16,6 +27,27 @@ _BOOLEANS = ("0", "1", "f", "F", "false", "FALSE", "False", "t", "T", "true", "T
 WAIT_STRATEGIES = ("watcher", "legacy", "hookOnly")
 """The values of ``--wait`` that only Helm 4 accepts."""
 _SWITCH_VALUES = {"wait": (*_BOOLEANS, *WAIT_STRATEGIES), "dry-run": ("none", "client", "server", "true", "false")}
+
+DEFAULT_TIMEOUT = 300.0
+POLL_SECONDS = 2.0
+_SECONDS_PER_UNIT = {"ns": 1e-9, "us": 1e-6, "\u00b5s": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+_DURATION_PART = re.compile(rf"([0-9]{{1,12}}(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_SECONDS_PER_UNIT)})")
+
+
+class HelmError(Exception):
+    """A Helm command has no known effect. The message has the form ``problem (cause) -> fix``."""
+
+    def __init__(self, problem: str, cause: str, fix: str) -> None:
+        super().__init__(f"{problem} ({cause}) -> {fix}")
+        self.problem, self.cause, self.fix = problem, cause, fix
+
+
+class RejectedByHelm(HelmError):
+    """Helm would exit with an error, without changing the cluster."""
+
+
+class UnsupportedHelmInput(HelmError):
+    """Helm may accept the command, but ovnswap cannot determine its effect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,3 +161,91 @@ def _split_option(word: str) -> Iterator[tuple[str, str | None]]:
 
 def _takes_value(name: str) -> bool:
     return name in OPTIONS and OPTIONS[name].takes_value
+
+
+class Strategy(Enum):
+    NONE = "none"
+    LEGACY = "legacy"
+    """Helm 3's rule, which tolerates ``maxUnavailable`` pods that are not Ready yet."""
+    WATCHER = "watcher"
+    """Helm 4's default rule, which waits for the whole rollout."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """The waiting strategy of an upgrade, and whether it restores the previous revision after ``timeout`` seconds."""
+
+    strategy: Strategy
+    timeout: float
+    rolls_back: bool
+
+    def is_ready(self, workload: Workload, updated_ready_pods: int) -> bool:
+        """Check whether Helm accepts ``workload``, which has this many Ready pods with the current template."""
+        if self.strategy is Strategy.WATCHER:
+            counts = {workload.current, workload.updated, workload.ready, workload.available}
+            return workload.is_status_current and counts == {workload.replicas}
+        if workload.paused:
+            return True
+        if not workload.is_status_current:
+            return False
+        # A Deployment can tolerate all of its pods being unavailable, as kube-ovn-controller does.
+        required = workload.replicas - (workload.max_unavailable if workload.strategy == "RollingUpdate" else 0)
+        if workload.kind == "Deployment":
+            return updated_ready_pods >= required
+        if workload.strategy != "RollingUpdate":
+            return True
+        return workload.updated == workload.replicas and workload.ready >= required
+
+
+def read_wait(command: HelmCommand) -> Wait:
+    """Return how ``command`` waits. If both Helm 3 and Helm 4 accept it, assume Helm 3, which returns earlier."""
+    rolls_back = command.is_enabled("atomic") or command.is_enabled("rollback-on-failure")
+    if not (rolls_back or command.is_enabled("wait")):
+        strategy = Strategy.NONE
+    elif command.needs_helm_4 and command.get_all("wait")[-1:] != ["legacy"]:
+        strategy = Strategy.WATCHER
+    else:
+        strategy = Strategy.LEGACY
+    timeouts = [_parse_duration(text) for text in command.get_all("timeout")]
+    timeout = timeouts[-1] if timeouts else DEFAULT_TIMEOUT
+    if timeout <= 0 and strategy is not Strategy.NONE:
+        cause = "Helm 3 and Helm 4 treat it differently"
+        raise UnsupportedHelmInput("a --timeout of 0 or less is not simulated", cause, "pass a duration such as 10m")
+    return Wait(strategy, timeout, rolls_back)
+
+
+def _parse_duration(text: str) -> float:
+    """Return the seconds of a duration in Go's syntax, such as ``1h30m``."""
+    unsigned = text[1:] if text.startswith(("+", "-")) else text
+    if unsigned != "0" and (not unsigned or _DURATION_PART.sub("", unsigned)):
+        raise RejectedByHelm(f"invalid option --timeout {text}", "invalid duration", "add a unit, as in 600s or 10m")
+    seconds = sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in _DURATION_PART.findall(unsigned))
+    return -seconds if text.startswith("-") else seconds
+
+
+class FieldConflicts(Enum):
+    OVERWRITTEN = "overwritten"
+    """Helm overwrites the fields of every release."""
+    OVERWRITTEN_OR_REJECTED = "overwritten or rejected"
+    """Helm overwrites the fields if the release uses server-side apply. Otherwise, it rejects the command."""
+    POSSIBLE = "possible"
+    """Helm fails if the release uses server-side apply, and the upgrade changes a field of another manager."""
+
+
+def read_field_conflicts(command: HelmCommand) -> FieldConflicts:
+    """Return how ``command`` handles conflicts. Raise :class:`UnsupportedHelmInput` if it differs from the lab."""
+    is_forced = command.is_enabled("force-conflicts")
+    modes = command.get_all("server-side")
+    if not modes:
+        return FieldConflicts.OVERWRITTEN_OR_REJECTED if is_forced else FieldConflicts.POSSIBLE
+    mode = modes[-1]
+    if mode == "false" and not is_forced:
+        return FieldConflicts.OVERWRITTEN
+    if mode == "true" and is_forced:
+        return FieldConflicts.OVERWRITTEN
+    if mode == "false":
+        cause, fix = "Helm 4 cannot force conflicts without server-side apply", "remove --force-conflicts"
+        raise UnsupportedHelmInput("--server-side=false with --force-conflicts is not simulated", cause, fix)
+    cause = "the result depends on who owns each field"
+    fix = "remove the option, or test this upgrade on a real cluster"
+    raise UnsupportedHelmInput(f"--server-side={mode} is not simulated", cause, fix)

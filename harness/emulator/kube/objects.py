@@ -14,10 +14,9 @@ from fake_kube.resources import Resource
 from fake_kube.store import ObjectKey, WatchEvent, key_of
 from harness.emulator.clock import LabClock
 from harness.emulator.kube import schemas, services
-from harness.emulator.kube.derived_objects import DerivedObjects
-from harness.emulator.kube.events import Events
-from harness.emulator.kube.pod_commands import describe_unknown_command
+from harness.emulator.kube.derived_objects import DerivedObjects, Events
 from harness.emulator.protocols import LabCluster
+from harness.emulator.workloads import describe_unknown_command
 from harness.shell.errors import SkippedWorkload, UnsupportedRequest
 
 _TIMESTAMP_FIELDS = (

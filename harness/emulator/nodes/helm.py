@@ -9,14 +9,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from fake_kube.start_script import VERSION_COMPATIBILITY
 from harness.cluster import CENTRAL, ClusterView, kube_objects
 from harness.cluster.addresses import join_list
-from harness.cluster.helm_upgrade import CHART_V1, CHART_V2
-from harness.cluster.other_containers import ADDRESS_VARIABLES
-from harness.emulator.helm.charts import Assumption, ChartUpgrade, read_upgrade
-from harness.emulator.helm.command import parse_helm_command
-from harness.emulator.helm.errors import HelmError, RejectedByHelm, UnsupportedHelmInput
-from harness.emulator.helm.field_conflicts import FieldConflicts
+from harness.cluster.installers import CHART_V1, CHART_V2
+from harness.cluster.workload_fields import ADDRESS_VARIABLES
+from harness.emulator.helm.command import (
+    POLL_SECONDS,
+    FieldConflicts,
+    HelmError,
+    RejectedByHelm,
+    Strategy,
+    UnsupportedHelmInput,
+    Wait,
+    parse_helm_command,
+)
+from harness.emulator.helm.upgrade import Assumption, ChartUpgrade, read_upgrade
 from harness.emulator.helm.values import SHOWN_VALUES_VARIABLE
-from harness.emulator.helm.waiting import POLL_SECONDS, Strategy, Wait
 from harness.emulator.protocols import LabCluster
 from harness.procedures.steps import UpgradeChart
 from harness.shell.errors import Unknown

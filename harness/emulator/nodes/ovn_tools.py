@@ -15,34 +15,28 @@ from fake_kube.cluster import Cluster
 from fake_kube.objects import uid
 from fake_kube.ovn_remote import read_ovn_remote
 from fake_raft import Disk, Network, Process, StartRefused
-from fake_raft.disk import Header, NoteRecord
-from fake_raft.profile import Profile
-from fake_raft.startup import replay
-from fake_raft.state import State
 from fake_raft.status import CommandReply
-from harness.cluster import DATABASES, Database, northd_lock, northd_probe, raft_status
+from harness.cluster import DATABASES, Database, northd, raft_status
 from harness.cluster.addresses import host_of
-from harness.cluster.backups.copy_scripts import END_MESSAGE, END_RECORD, SMALL_COPY_TIMEOUT
 from harness.cluster.backups.row_difference import TRANSACTION_COMMENT
-from harness.cluster.client_ports.probes import TIMED_OUT
-from harness.cluster.ports.router_ports import SELECT_ROUTER_PORTS
-from harness.cluster.ports.rows import SELECT_SWITCHES, SELECT_USED_SWITCHES
-from harness.emulator.nodes.show_log import show_log
+from harness.cluster.backups.scripts import SMALL_COPY_TIMEOUT
+from harness.cluster.client_port_probes import TIMED_OUT
+from harness.cluster.nb_ports import SELECT_ROUTER_PORTS, SELECT_SWITCHES, SELECT_USED_SWITCHES
+from harness.emulator.nodes.database_files import (
+    build_backup,
+    create_file,
+    find_invalid_record,
+    find_restore_error,
+    load_to_end_record,
+    read_content,
+    show_log,
+)
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.executors.sim.machine import SimulatedMachine
 from harness.executors.sim.restored_rows import apply_restores, describe_replacement, describe_restore
 from harness.runner.write_probe import PROBE_KEY
 from harness.shell.errors import Unknown
-from harness.shell.filesystem import (
-    ControlSocket,
-    FileContent,
-    NoFile,
-    as_bytes,
-    as_disk,
-    is_loaded_completely,
-    parse_standalone,
-    to_standalone,
-)
+from harness.shell.filesystem import ControlSocket, NoFile, as_bytes, as_disk, parse_standalone, to_standalone
 from harness.shell.interpreter import ProgramCall, ShellProgram, Sleep
 from harness.shell.options import parse_options
 
@@ -62,7 +56,6 @@ The lab runs no ovn-controller and ignores them.
 
 TIMEOUT_EXIT_CODE = 142
 """The exit code of a tool whose timeout (``-T``) expired: 128 + SIGALRM."""
-
 
 _LOG_OPTIONS = "v|verbose=? log-file=? no-syslog"
 _CLIENT_OPTIONS = f"{_LOG_OPTIONS} leader-only p|private-key= c|certificate= C|ca-cert="
@@ -109,25 +102,6 @@ def _find_probe_column(database: Database, operation: dict[str, Any]) -> str:
         if column not in columns or (column == "options" and keys != {PROBE_KEY}):
             return ""
     return next((column for column in columns if f'"{column}"' in json.dumps(operation)), "")
-
-
-def build_backup(database: Database, rows: tuple[str, ...]) -> bytes:
-    """Return a standalone file of ``database`` that contains ``rows``."""
-    return to_standalone(Disk(Header(database.schema, "", "", None, data=rows)))
-
-
-def _find_restore_error(content: bytes, database: Database) -> str:
-    """Return the error with which ``ovsdb-client restore`` rejects the file ``content``, or ""."""
-    if not content:
-        return "ovsdb error: /dev/stdin: cannot identify file type"
-    if as_disk(content) is not None:
-        return "ovsdb error: /dev/stdin: cannot apply this operation to clustered database file"
-    backup = parse_standalone(content)
-    if backup is None:
-        return "ovsdb error: /dev/stdin: unexpected file format"
-    if backup.header.name != database.schema:
-        return f"the backup schema {backup.header.name} differs from the database schema {database.schema}"
-    return ""
 
 
 def _is_restore(transaction: str) -> bool:
@@ -267,7 +241,7 @@ class OvnTools:
             return call.fail(f'failed to connect to "{remote}" (No such file or directory)')
         if content and not call.is_input_seekable:
             return call.fail("I/O error: /dev/stdin: seek failed (Illegal seek)")
-        if error := _find_restore_error(content, database):
+        if error := find_restore_error(content, database):
             return call.fail(error)
         backup = parse_standalone(content)
         assert backup is not None, "the file has just been validated"
@@ -385,7 +359,7 @@ class OvnTools:
         Such targets are ovn-northd, ovn-controller and manually started servers. Return None for any other target.
         """
         if posixpath.basename(target).startswith("ovn-northd"):
-            if len(args) != 1 or args[0] not in (*northd_lock.QUERY, *northd_lock.REQUEUE):
+            if len(args) != 1 or args[0] not in (*northd.STATUS_COMMANDS, *northd.REQUEUE):
                 raise Unknown(f"ovn-appctl -t ovn-northd {' '.join(args)}: not supported by the lab")
             reply = self._cluster.control_northd(self._machine.name, *args)
             return call.write_lines(reply.text.splitlines()) if reply.ok else call.fail(reply.text)
@@ -471,8 +445,8 @@ class OvnTools:
             return call.fail(f"{where}: database connection failed ()")
         if args[:1] in (["get-connection"], ["get-ssl"]):
             call.write(f'read-write role="" ptcp:{database.client_port}:[::]\n' if args[0][4] == "c" else "")
-        elif database is Database.NB and args == ["get", *northd_probe.OPTION.split()]:
-            call.write(f'"{northd_probe.DEFAULT_INTERVAL_MS}"\n')
+        elif database is Database.NB and args == ["get", *northd.PROBE_INTERVAL_OPTION.split()]:
+            call.write(f'"{northd.DEFAULT_PROBE_INTERVAL_MS}"\n')
         elif args == ["show"] and database is Database.NB:
             call.write("".join(f"switch {uid('switch', name)} ({name})\n" for name in ("join", "ovn-default")))
             call.write(f"router {uid('router')} (ovn-cluster)\n")
@@ -515,12 +489,12 @@ class OvnTools:
         verb, rest = (args or [""])[0], args[1:]
         try:
             if verb == "cluster-to-standalone" and len(rest) == 2:
-                _create_file(call, rest[0], to_standalone(self._load_disk(call, rest[1])))
+                create_file(call, rest[0], to_standalone(self._load_disk(call, rest[1])))
                 return 0
             if verb == "create-cluster" and len(rest) == 3:
                 return self._create_database(call, rest, options.get("election-timer"))
             if verb == "query" and rest[1:] == ["[]"]:
-                return _load_to_end_record(call, rest[0])
+                return load_to_end_record(call, rest[0])
             if verb == "check-cluster" and rest:
                 return self._check_cluster(call, rest)
             if verb in _READ_ONLY_TOOL_COMMANDS and len(rest) == 1:
@@ -533,10 +507,10 @@ class OvnTools:
         """Check the order of each file's records. Unlike ovsdb-tool, do not compare the logs with each other."""
         disks = []
         for path in paths:
-            disk = as_disk(_read_content(call, path))
+            disk = as_disk(read_content(call, path))
             if disk is None:
                 return call.fail(f"ovsdb error: {path}: unexpected file format")
-            if error := _find_invalid_record(disk, self._machine.world.profile):
+            if error := find_invalid_record(disk, self._machine.world.profile):
                 return call.fail(f"{path}: {error}")
             disks.append(disk)
         if all(disk.empty for disk in disks):
@@ -546,7 +520,7 @@ class OvnTools:
 
     def _create_database(self, call: ProgramCall, operands: list[str], timer_option: str | None) -> int:
         path, contents, address = operands
-        content = _read_content(call, contents)
+        content = read_content(call, contents)
         if as_disk(content) is not None:
             return call.fail(f"ovsdb error: {contents}: cannot apply this operation to clustered database file")
         source = parse_standalone(content)
@@ -560,20 +534,20 @@ class OvnTools:
         name, data = source.header.name, source.header.data
         sid, cid = self._machine.new_id(f"{path} server"), self._machine.new_id(f"{path} cluster")
         now = self._machine.world.clock.now
-        _create_file(
+        create_file(
             call, path, Disk.create_cluster(name, address, sid, cid, election_timer_ms=timer, data=data, birth_us=now)
         )
         return 0
 
     def _load_disk(self, call: ProgramCall, path: str) -> Disk:
-        disk = as_disk(_read_content(call, path))
+        disk = as_disk(read_content(call, path))
         if disk is None:
             raise NoFile(f"{path}: not a clustered database")
         return disk
 
     def _inspect_database_file(self, call: ProgramCall, verb: str, path: str) -> int:
         if verb.startswith("db-is-"):
-            return 2 * ((as_disk(_read_content(call, path)) is not None) is not (verb == "db-is-clustered"))
+            return 2 * ((as_disk(read_content(call, path)) is not None) is not (verb == "db-is-clustered"))
         disk = self._load_disk(call, path)
         if verb == "db-cid" and disk.cid is None:
             return call.fail(f"{path}: cluster ID not yet known", 2)
@@ -636,52 +610,6 @@ async def vsctl(kube: Cluster, node: str, call: ProgramCall) -> int:
     if args == ["show"]:
         return call.write_lines([uid("ovs", node), "    Bridge br-int", "        fail_mode: secure"])
     raise Unknown(f"ovs-vsctl {' '.join(args)}: not supported by the lab")
-
-
-def _read_content(call: ProgramCall, path: str) -> FileContent:
-    try:
-        return call.shell.files.read(path)
-    except NoFile as problem:
-        raise NoFile(f"I/O error: {path}: open failed ({problem})") from None
-
-
-def _find_invalid_record(disk: Disk, profile: Profile) -> str:
-    """Return ovsdb-tool's error for the first record that contradicts the earlier ones, such as a gap, or "".
-
-    ovsdb-tool applies the same rules as a starting server, except that it accepts the file of a server that has left.
-    """
-    header = disk.header
-    if header.joining:
-        return ""
-    state = State(profile, header)
-    state.log.reset(header.prev_index, header.prev_term, dict(header.servers), header.data, header.timer, header.eid)
-    state.commit = header.prev_index
-    for number, record in enumerate(disk.records, start=1):
-        if isinstance(record, NoteRecord):
-            continue
-        try:
-            replay(state, number, record)
-        except StartRefused as error:
-            return str(error)
-    return ""
-
-
-def _load_to_end_record(call: ProgramCall, path: str) -> int:
-    """Load a standalone file that ends with :data:`END_RECORD`, which is reported only if the load reaches it."""
-    content = as_bytes(_read_content(call, path))
-    if not content.endswith(END_RECORD):
-        raise Unknown(f"ovsdb-tool query {path}: not supported by the lab")
-    content = content.removesuffix(END_RECORD)
-    if parse_standalone(content) is None:
-        return call.fail(f"ovsdb error: {path}: not a valid standalone database")
-    return call.fail(f"unknown table: {END_MESSAGE}") if is_loaded_completely(content) else 0
-
-
-def _create_file(call: ProgramCall, path: str, content: FileContent) -> None:
-    """Create a file. Like ovsdb-tool, fail if the file already exists."""
-    if call.shell.files.is_file(path):
-        raise NoFile(f"I/O error: {path}: create failed (File exists)")
-    call.shell.files.write(path, content)
 
 
 def _chassis_query(args: list[str], host: str, address: str) -> list[str]:

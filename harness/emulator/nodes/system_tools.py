@@ -11,8 +11,7 @@ from functools import partial
 
 from fake_kube.objects import uid
 from harness.cluster.faults import Fault, FaultKind
-from harness.emulator.nodes.power import NodePower
-from harness.emulator.nodes.power_commands import decline, power_programs
+from harness.emulator.nodes.power import NodePower, decline, power_programs
 from harness.emulator.protocols import LabCluster
 from harness.shell.interpreter import ProgramCall, ShellProgram
 from harness.shell.options import parse_options

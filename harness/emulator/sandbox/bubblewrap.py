@@ -22,8 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.emulator.operator_shell import STANDARD_DIRECTORIES
-from harness.emulator.sandbox.program_paths import locate_real_kubectl, mount_program_paths
-from harness.emulator.state_dirs import (
+from harness.emulator.running_labs import (
     KUBECONFIG,
     KUBECTL_PLUGIN,
     PROGRAMS_MODULE,
@@ -32,6 +31,7 @@ from harness.emulator.state_dirs import (
     install_programs,
     read_bundled_file,
 )
+from harness.emulator.sandbox.program_paths import locate_real_kubectl, mount_program_paths
 from harness.errors import BadInput
 
 API_PORT, CLOCK_PORT = 6443, 6444

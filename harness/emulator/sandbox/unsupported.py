@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from fake_kube.resources import Resource
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.sandbox.bubblewrap import WRAPPER_PROGRAMS
-from harness.shell.cmdline import bash_grammar, kubectl_options
+from harness.shell.cmdline import arguments, bash_grammar
 
 if TYPE_CHECKING:
     from tree_sitter import Node
@@ -77,13 +77,13 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     ``resources`` are the resource types that the lab serves.
     """
     verb, operand, *_ = [
-        *(part for part in kubectl_options.parse_kubectl_arguments(argv) if isinstance(part, str)),
+        *(part for part in arguments.parse_kubectl_arguments(argv) if isinstance(part, str)),
         "",
         "",
     ]
     if verb not in ("", *_VERB_WITH_KIND_PATTERN, *_OTHER_VERBS):
         return f"kubectl {shlex.join(argv)}: not supported by the lab"
-    if any(_is_remote_manifest(part) for part in kubectl_options.parse_kubectl_arguments(argv)):
+    if any(_is_remote_manifest(part) for part in arguments.parse_kubectl_arguments(argv)):
         return f"kubectl {shlex.join(argv)}: the lab cannot download manifests"
     names = {"", "all"}.union(*((resource.name, resource.kind.lower(), *resource.short) for resource in resources))
     kinds = operand.partition("/")[0].split(",") if verb in _VERB_WITH_KIND_PATTERN and "=" not in operand else []
@@ -93,7 +93,7 @@ def unsupported_reason(argv: Sequence[str], resources: Iterable[Resource]) -> st
     )
 
 
-def _is_remote_manifest(argument: str | kubectl_options.Option) -> bool:
+def _is_remote_manifest(argument: str | arguments.Option) -> bool:
     if isinstance(argument, str) or argument.name not in ("filename", "kustomize"):
         return False
     return "://" in argument.value or argument.value.startswith(("github.com/", "git@"))

@@ -25,10 +25,9 @@ from aiohttp import web
 from fake_kube import api_errors, resources
 from fake_kube.api_errors import Refusal
 from fake_kube.objects import Object
-from harness.emulator._ovnswap_program import run_ovnswap
 from harness.emulator.change_log import ChangeLog
 from harness.emulator.clock import TICK_SECONDS, LabClock
-from harness.emulator.helm.charts import Assumption
+from harness.emulator.helm.upgrade import Assumption
 from harness.emulator.kube import schemas
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.kube.requests import (
@@ -43,13 +42,13 @@ from harness.emulator.kube.requests import (
 from harness.emulator.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
 from harness.emulator.nodes.backends import create_clock
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE, CallSite, Containers, NotRunning
+from harness.emulator.ovnswap_program import run_ovnswap
 from harness.emulator.protocols import LabCluster
+from harness.emulator.running_labs import HOST
 from harness.emulator.server import discovery, protobuf
 from harness.emulator.server.event_loop import guarded_loop
-from harness.emulator.server.exec_spdy import SpdySocket
-from harness.emulator.server.exec_websocket import PROTOCOLS, ExecChannels, run_interactive_shell
+from harness.emulator.server.exec_streams import PROTOCOLS, ExecChannels, SpdySocket, run_interactive_shell
 from harness.emulator.server.rbac import AccessControl, RequestAttributes, User
-from harness.emulator.state_dirs import HOST
 from harness.emulator.stubs import Stub
 from harness.emulator.workloads import targets_absent_application
 from harness.errors import OvnswapError

@@ -24,8 +24,8 @@ from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind, FaultPlan
 from harness.cluster.names import CONTROLLER
 from harness.cluster.raft_events import RaftEvent
-from harness.cluster.recording import RecordedMessage
 from harness.cluster.runs.commands import CommandLog
+from harness.cluster.runs.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing

@@ -17,8 +17,8 @@ from filelock import FileLock, Timeout
 
 from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, OvnswapError
-from harness.executors.kind import _download, host, lab_script, requirements
-from harness.executors.kind._kind_version import check_kind_version
+from harness.executors.kind import host, kind_release, lab_script, requirements
+from harness.executors.kind.kind_release import check_kind_version
 
 CONTROL_PLANES_VARIABLE = "LAB_CONTROL_PLANES"
 
@@ -117,7 +117,7 @@ def _download_kind_if_missing(report: Reporter) -> None:
         raise BadInput(f"{chosen} not found", todo="correct --kind-bin or LAB_KIND, or unset it to download kind")
     if lab_script.run("kubernetes").strip():
         return  # Images that are built from packages only work with Debian's kind, which ci/lab.sh installs.
-    binary = _download.ensure_pinned_kind(report)
+    binary = kind_release.ensure_pinned_kind(report)
     link = lab_script.lab_directory() / "kind"  # With this link, `ci/lab.sh down` also finds the binary.
     link.parent.mkdir(parents=True, exist_ok=True)
     link.unlink(missing_ok=True)
@@ -154,7 +154,7 @@ def provide(settings: ClusterSettings, control_planes: int, report: Reporter) ->
         image = lab_script.run("prepare").strip() or None
         kind = _find_kind()
         if kind is None:  # Fail here, because pytest-kind would otherwise download an old, unverified binary.
-            raise BadInput("kind not found", todo=f"add it to PATH, or {_download.INSTALL_ADVICE}")
+            raise BadInput("kind not found", todo=f"add it to PATH, or {kind_release.INSTALL_ADVICE}")
         kubeconfig = Path(settings.kubeconfig or directory / "kubeconfig").absolute()
         kubectl = Path(settings.kubectl or shutil.which("kubectl") or directory / "kubectl")
         cluster = executor.make_kind_cluster(kubeconfig, image, kind, kubectl)

@@ -23,48 +23,33 @@ from harness.cluster import (
     Report,
     Versions,
     kube_objects,
-    rollout_hold,
+    rollouts,
 )
 from harness.cluster.addresses import host_of
-from harness.cluster.backup_sources import can_block_server
-from harness.cluster.chassis import delete_command
-from harness.cluster.client_ports.probes import PortProbe
+from harness.cluster.backups.sources import can_block_server
+from harness.cluster.client_port_probes import PortProbe
 from harness.cluster.database_copy import LAST_COPY
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.installation import Installation
-from harness.cluster.logs.acceptance import Acceptance
 from harness.cluster.names import COPY_DIRECTORY, UNLOCKED_COPY
-from harness.cluster.northd_lock import QUERY as NORTHD_QUERY
-from harness.cluster.northd_lock import build_northd_script
-from harness.cluster.northd_probe import QUERY, parse_interval
-from harness.cluster.ovs_restart.counting import RestartCounter, SwitchReader
-from harness.cluster.ovs_restart.sb_remote import OVS_APP
-from harness.cluster.ports.owners import OwnerResource
+from harness.cluster.nb_ports import OwnerResource
+from harness.cluster.northd import PROBE_INTERVAL_QUERY, STATUS_COMMANDS, build_northd_script, parse_probe_interval
+from harness.cluster.preflight import Acceptance
 from harness.cluster.runs.quorum import QuorumReader
 from harness.cluster.sizes import database_sizes
 from harness.cluster.status_precedence import resolve_poll
+from harness.cluster.switches import OVS_APP, RestartCounter, SwitchReader, chassis_delete_command
 from harness.cluster.view import OVS_POD_SELECTOR
 from harness.errors import BadInput, StepFailed
 from harness.executor import Capability, Reply, Timing
 from harness.executors.backend import RETRY_DELAY, Object
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, ClusterExecutor, ObjectSnapshot, is_rolling
-from harness.executors.kube import (
-    _node_logs,
-    _port_access,
-    _reconnect,
-    client_ports,
-    discovery,
-    lease,
-    list_cache,
-    ovsdb_commands,
-    permissions,
-    pod_log,
-)
-from harness.executors.kube._status_watch import Server, StatusWatch
+from harness.executors.kube import discovery, lease, list_cache, logs, ovsdb_commands, permissions, port_access
 from harness.executors.kube.api import ApiServerClient, RemoteObjects, connect
-from harness.executors.kube.file_verifier import FileVerifier
+from harness.executors.kube.file_checks import FileVerifier
 from harness.executors.kube.node_directory import NodeDirectories
 from harness.executors.kube.pod_exec import ContainerRef
+from harness.executors.kube.status_watch import Server, StatusWatch
 
 POLL_INTERVAL = 2.0
 """The poll interval while waiting for a condition, in seconds."""
@@ -173,7 +158,7 @@ class KubernetesExecutor(ClusterExecutor):
         No server is queried, because that can take long during an outage.
         """
         central = self.objects.find("Deployment", self.installation.namespace, CENTRAL)
-        if central is None or not rollout_hold.is_delayed(central["spec"]):
+        if central is None or not rollouts.is_delayed(central["spec"]):
             return False
         self._patcher.set_baseline("Deployment", central)
         self.pause(CENTRAL)
@@ -247,10 +232,10 @@ class KubernetesExecutor(ClusterExecutor):
         leader = view.leader(Database.NB)
         if self._northd_probe_reply is None and leader is not None and database_sizes(view) is not None:
             self._northd_probe_reply = self._run_in_container(
-                leader[0], lambda container: ovsdb_commands.run(self.api, container, *QUERY.split())
+                leader[0], lambda container: ovsdb_commands.run(self.api, container, *PROBE_INTERVAL_QUERY.split())
             )
         reply = self._northd_probe_reply
-        return view if reply is None else replace(view, northd_probe_ms=parse_interval(reply.text))
+        return view if reply is None else replace(view, northd_probe_ms=parse_probe_interval(reply.text))
 
     def verify_files(self, view: ClusterView, *, retry_unread: bool = False) -> ClusterView:
         """Run ``ovsdb-tool check-cluster`` once per running member, and return ``view`` with any problems added.
@@ -275,7 +260,7 @@ class KubernetesExecutor(ClusterExecutor):
     def probe_client_ports(self, nodes: Sequence[Node]) -> tuple[PortProbe, ...]:
         pods = self._central_pods_by_node(self._list_pods(f"app={CENTRAL}"))
         containers = {node.address: self._container(pods[node.name]) if node.name in pods else None for node in nodes}
-        return client_ports.probe_from_containers(self.api, containers)
+        return ovsdb_commands.probe_from_containers(self.api, containers)
 
     def _check_file(self, node: str, database: Database) -> FileProblem | None:
         return self.directories.check_file(node, list(self._list_pods(fields=f"spec.nodeName={node}")), database.file)
@@ -376,7 +361,7 @@ class KubernetesExecutor(ClusterExecutor):
     def previous_log(self, pod: str, lines: int) -> Reply:
         """Return the last ``lines`` lines that the pod's previous container logged, like ``kubectl logs -p``."""
         container = ContainerRef(self.installation.namespace, pod, self.installation.container)
-        return pod_log.read_previous(self.api, container, lines)
+        return logs.read_previous(self.api, container, lines)
 
     def configuration(self, database: Database, node: str) -> Mapping[str, str]:
         container = self._find_container(node)
@@ -398,7 +383,7 @@ class KubernetesExecutor(ClusterExecutor):
         central = self.objects.find("Deployment", self.installation.namespace, CENTRAL)
         if central is None:
             return None
-        return _node_logs.list_logs(self.api, central, self._list_pods(fields=f"spec.nodeName={node}"))
+        return logs.list_logs(self.api, central, self._list_pods(fields=f"spec.nodeName={node}"))
 
     def rows(self, _database: Database, _node: str) -> frozenset[str] | None:
         """Return None, because no test client writes rows to a user's cluster."""
@@ -451,7 +436,7 @@ class KubernetesExecutor(ClusterExecutor):
         return self._run_in_container(
             node,
             lambda container: ovsdb_commands.run(self.api, container, "sh", "-c", script),
-            modifies_cluster=any(command not in NORTHD_QUERY for command in commands),
+            modifies_cluster=any(command not in STATUS_COMMANDS for command in commands),
         )
 
     def delete_pod(self, pod: str) -> None:
@@ -518,15 +503,15 @@ class KubernetesExecutor(ClusterExecutor):
         return self.directories.stage_backup(node, database, path.read_bytes(), name)
 
     def query_ports(self, via: str, transaction: bytes) -> Reply:
-        return self._run_in_container(via, lambda container: _port_access.transact(self.api, container, transaction))
+        return self._run_in_container(via, lambda container: port_access.transact(self.api, container, transaction))
 
     def delete_ports(self, via: str, transaction: bytes) -> Reply:
         return self._run_in_container(
-            via, lambda container: _port_access.transact(self.api, container, transaction), modifies_cluster=True
+            via, lambda container: port_access.transact(self.api, container, transaction), modifies_cluster=True
         )
 
     def list_port_owners(self, resource: OwnerResource) -> Iterator[Object] | None:
-        return _port_access.list_owners(self.api, resource)
+        return port_access.list_owners(self.api, resource)
 
     def _list_ovs_containers(self, selector: str) -> list[ContainerRef]:
         """Return the running containers of ovn-controller in the selected pods on Ready nodes."""
@@ -546,7 +531,7 @@ class KubernetesExecutor(ClusterExecutor):
     def reconnect_agents(self, addresses: tuple[str, ...]) -> Reply:
         self._about_to_change()
         containers = self._list_ovs_containers(f"app={OVS_APP}")
-        return _reconnect.reconnect(self.api, containers, addresses, self.check_can_change)
+        return ovsdb_commands.reconnect(self.api, containers, addresses, self.check_can_change)
 
     def reset_agents(self) -> Reply:
         """Make each ovn-controller forget the sb log index that it last saw, so that it accepts a rebuilt sb.
@@ -575,7 +560,7 @@ class KubernetesExecutor(ClusterExecutor):
         pod = next((pod.name for pod in pods if pod.ready and not pod.terminating), None)
         if pod is None:
             return Reply(1, "no ovn-central pod is Ready")
-        command = delete_command(node, has_node_object=self.objects.find("Node", "", node) is not None)
+        command = chassis_delete_command(node, has_node_object=self.objects.find("Node", "", node) is not None)
         self._about_to_change()
         return ovsdb_commands.run(self.api, ContainerRef(namespace, pod, container), *command)
 

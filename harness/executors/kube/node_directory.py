@@ -6,28 +6,30 @@ The Kube-OVN documentation deletes the files with ``rm -rf``. This module rename
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
-from harness.cluster.backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION
-from harness.cluster.backups.installed_cluster import InstalledCluster
-from harness.cluster.backups.restore_scripts import STAGE
+from harness.cluster.backups.restore_records import InstalledCluster
+from harness.cluster.backups.scripts import CHECK_CONVERSION, STAGE, TIMER_OPTION
 from harness.cluster.database_copy import LAST_COPY
-from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.file_reading import FileReading, database_for_file
+from harness.cluster.file_checks import FileReading, database_for_file
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.installation import Installation
 from harness.cluster.kube_objects import is_container_running
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Reply
 from harness.executors.backend import FIELD_MANAGER, RETRY_DELAY, ApiRequestError, Object
 from harness.executors.kube import pod_exec
-from harness.executors.kube._host_mounts import find_mount
 from harness.executors.kube.api import ApiServerClient
-from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
-from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
-from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT, READ_FILES_SCRIPT, check_file, parse_readings
+from harness.executors.kube.pod_exec import (
+    FREE_MEMORY_SCRIPT,
+    LIMIT_MEMORY_SCRIPT,
+    ContainerRef,
+    ExecOutcome,
+    ExecResult,
+)
 
 POD_START_TIMEOUT = 90.0
 COMMAND_TIMEOUT = 30.0
@@ -471,3 +473,22 @@ def pod_body(
             "volumes": [{"name": "node", "hostPath": {"path": parent}}],
         },
     }
+
+
+def list_host_mounts(spec: Object) -> Iterator[tuple[str, str, str]]:
+    """Yield (container, path in the container, path on the node) for each hostPath mount in a pod's ``spec``."""
+    volumes = {volume["name"]: (volume.get("hostPath") or {}).get("path") for volume in spec.get("volumes") or []}
+    for container in spec["containers"]:
+        for mount in container.get("volumeMounts") or []:
+            if (host_path := volumes.get(mount["name"])) and not mount.get("subPath"):
+                yield container["name"], mount["mountPath"], host_path.rstrip("/")
+
+
+def find_mount(pods: Iterable[Object], host_path: str) -> tuple[ContainerRef, str] | None:
+    """Return a running container that mounts ``host_path``, and the path in that container."""
+    for pod in pods:
+        metadata = pod["metadata"]
+        for container, path, mounted in list_host_mounts(pod["spec"]):
+            if mounted == host_path and is_container_running(pod, container) and not metadata.get("deletionTimestamp"):
+                return ContainerRef(metadata["namespace"], metadata["name"], container), path
+    return None

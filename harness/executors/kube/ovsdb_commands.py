@@ -1,6 +1,9 @@
 """Run commands such as status, kick and backup against the servers in an ovn-central container.
 
 Commands always run in the pod on a specific node. Pods are never selected by their leader labels, which can be stale.
+
+Other commands probe the client ports, and set the sb addresses of the running ovn-controllers, in several pods
+concurrently.
 """
 
 from __future__ import annotations
@@ -12,24 +15,39 @@ import json
 import re
 import shutil
 import zlib
-from collections.abc import Callable, Mapping
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from harness.cluster import Database, Report, backup_file, raft_status
-from harness.cluster.backups.copy_scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE
-from harness.cluster.backups.restore_scripts import TRANSACT
-from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
+from harness.cluster import Database, Report, raft_status
+from harness.cluster.backups import backup_file
+from harness.cluster.backups.scripts import CONVERT, DUMP, LOAD, MAX_SMALL_FILE_KIB, QUERY_SERVER, SAVE_FILE, TRANSACT
+from harness.cluster.client_port_probes import (
+    MAX_SECONDS_PER_MEMBER,
+    PROBE_SCRIPT,
+    PortProbe,
+    add_missing_probes,
+    parse_probe,
+)
+from harness.cluster.file_checks import COMPARE_CLUSTER_IDS, OTHER_CLUSTER
 from harness.cluster.names import COPY_DIRECTORY
-from harness.cluster.timeouts import extend_timeout
+from harness.cluster.sizes import extend_timeout
+from harness.cluster.switches import build_reconnect_command
 from harness.errors import Inconclusive, OvnswapError, StepFailed
 from harness.executor import Reply
 from harness.executors.backend import strip_tool_output
 from harness.executors.kube import pod_exec
 from harness.executors.kube.api import ApiServerClient
-from harness.executors.kube.memory_limit import FREE_MEMORY_SCRIPT, LIMIT_MEMORY_SCRIPT
-from harness.executors.kube.pod_exec import ContainerRef, ExecJob, ExecOutcome, ExecResult
-from harness.util import private_files
+from harness.executors.kube.pod_exec import (
+    FREE_MEMORY_SCRIPT,
+    LIMIT_MEMORY_SCRIPT,
+    ContainerRef,
+    ExecJob,
+    ExecOutcome,
+    ExecResult,
+)
+from harness.util.files import write_private
 from harness.util.quoting import quote_path
 
 APPCTL_TIMEOUT = 10
@@ -161,6 +179,12 @@ _READ_SERVERS_SCRIPT = (
 
 _SERVER_ENTRY_PATTERN = re.compile(r'"([0-9a-f-]{36})":(?:"([^"]*)"|(\{[^{}]*\}))')
 
+_MAX_CONCURRENT_PODS = 20
+"""The limit of concurrent commands. Each one needs a connection through the API server."""
+
+_MAX_ATTEMPTS = 3
+_MAX_NAMED_PODS = 10
+
 
 def appctl_command(database: Database, *command: str) -> list[str]:
     """Return the command line that sends an appctl command to the server of ``database`` in its container."""
@@ -290,7 +314,7 @@ def _save_backup(
     if is_clustered:
         content = backup_file.without_partial_record(content)
     try:
-        private_files.write(path, content)
+        write_private(path, content)
     except OSError as error:
         raise OvnswapError(
             f"cannot write the backup {path}: {error.strerror}",
@@ -368,3 +392,52 @@ def read_ovs_version(api: ApiServerClient, container: ContainerRef) -> str:
     """Return the OVS version of the pod's ovsdb-server, or "" if it cannot be determined."""
     match = re.search(r"\(Open vSwitch\) (\d+\.\d+\.\d+)", run(api, container, "ovsdb-server", "--version").text)
     return match[1] if match is not None else ""
+
+
+def probe_from_containers(api: ApiServerClient, containers: Mapping[str, ContainerRef | None]) -> tuple[PortProbe, ...]:
+    """Probe the ports between ``containers``, with one concurrent exec in each. The keys are the nodes' addresses."""
+    command = ("sh", "-c", PROBE_SCRIPT, "client-ports", *containers)
+    timeout = EXEC_OVERHEAD + MAX_SECONDS_PER_MEMBER * len(containers)
+    jobs = {
+        address: pod_exec.ExecJob(api, container, command, timeout)
+        for address, container in containers.items()
+        if container is not None
+    }
+    errors = dict.fromkeys(containers, "no ovn-central container is running")
+    probes: list[PortProbe] = []
+    for address, job in jobs.items():
+        result = job.result()
+        probes += filter(None, map(parse_probe, result.stdout_text.splitlines()))
+        errors[address] = "the script printed no result" if result.ok else to_reply(result).text
+    return add_missing_probes(probes, errors)
+
+
+def reconnect(
+    api: ApiServerClient, containers: Sequence[ContainerRef], addresses: Sequence[str], check_lock: Callable[[], None]
+) -> Reply:
+    """Run the command in ``containers``, and report those in which it keeps failing."""
+    command = build_reconnect_command(addresses)
+    pending = list(containers)
+    for _ in range(_MAX_ATTEMPTS):
+        jobs = _start_jobs(api, pending, command, check_lock)
+        pending = [container for container, job in jobs if not job.result().ok]
+    text = f"{len(containers) - len(pending)} of {len(containers)} running ovs-ovn pods list a surviving member"
+    if pending:
+        names = ", ".join(container.pod for container in pending[:_MAX_NAMED_PODS])
+        if len(pending) > _MAX_NAMED_PODS:
+            names += f" and {len(pending) - _MAX_NAMED_PODS} more"
+        text += f"; NOT RECONNECTED until the rollout replaces them: {names}"
+    return Reply(0, text)
+
+
+def _start_jobs(
+    api: ApiServerClient, containers: Sequence[ContainerRef], command: Sequence[str], check_lock: Callable[[], None]
+) -> Iterator[tuple[ContainerRef, ExecJob]]:
+    """Yield one job per container. The caller waits for each job, which limits the number of running jobs."""
+    running: deque[tuple[ContainerRef, ExecJob]] = deque()
+    for container in containers:
+        if len(running) == _MAX_CONCURRENT_PODS:
+            yield running.popleft()
+        check_lock()
+        running.append((container, pod_exec.ExecJob(api, container, command, APPCTL_TIMEOUT + EXEC_OVERHEAD)))
+    yield from running

@@ -3,6 +3,11 @@
 The ``stream`` function of the package ``kubernetes`` is not used. It loses exit codes, has no connection timeout, sends
 no impersonation headers, and needs quadratic time for large output. Each command runs in a thread that can be
 abandoned.
+
+Shell fragments keep a command within the free memory of its container. ovsdb-tool parses a whole snapshot in memory,
+which takes seven to ten times the file's size (bench/backup_memory.py). If that exceeds the container's limit, the
+kernel may kill the servers in it. The ratio depends on the rows, so the fragments set a hard limit instead of relying
+on an estimate.
 """
 
 from __future__ import annotations
@@ -20,7 +25,7 @@ from urllib.parse import quote, urlencode
 
 from websocket import ABNF, WebSocket, WebSocketException, WebSocketTimeoutException
 
-from harness.cluster.exec_errors import is_container_stopped, is_kubelet_stopped
+from harness.cluster.failed_queries import is_container_stopped, is_kubelet_stopped
 from harness.executors.backend import ApiRequestError
 from harness.executors.kube.api import ApiServerClient
 from harness.executors.kube.redaction import one_line
@@ -39,6 +44,35 @@ _NOT_EXECUTABLE = (126, 127)
 
 STDIN_CHUNK_SIZE = 32_768
 """The chunk size for standard input, in bytes."""
+
+FREE_MEMORY_SCRIPT = """free=$(cat /proc/meminfo 2>/dev/null | awk '/^MemAvailable:/ { print $2 }')
+group=/sys/fs/cgroup
+max=$(cat $group/memory.max $group/memory/memory.limit_in_bytes 2>/dev/null)
+case $max in
+  "" | *[!0-9]*) ;;
+  *)
+    used=$(cat $group/memory.current $group/memory/memory.usage_in_bytes 2>/dev/null)
+    cache=$(cat $group/memory.stat $group/memory/memory.stat 2>/dev/null | awk '/^inactive_file/ { print $2 }')
+    own=$(((max - used + cache) / 1024))
+    [ "$own" -gt "$free" ] 2>/dev/null || free=$own
+    ;;
+esac
+"""
+"""A shell fragment that sets ``$free`` to the KiB left in the container's cgroup or on the node, whichever is less.
+
+It reads the files of both cgroup v1 and v2. Errors are discarded because only the files of one version exist.
+"""
+
+LIMIT_MEMORY_SCRIPT = """if [ -n "$free" ]; then
+  ulimit -c 0
+  ulimit -v "$((free > 4 ? free * 3 / 4 : 1))" 2>/dev/null || true
+fi
+"""
+"""A shell fragment that limits each later command to three quarters of ``$free`` (see :data:`FREE_MEMORY_SCRIPT`).
+
+A command that needs more memory then fails instead of triggering the OOM killer. A failure of ``ulimit`` is ignored,
+because it means that a lower limit is already in force.
+"""
 
 
 class ExecOutcome(Enum):

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from harness.cluster import DATABASES, Database
 from harness.executors.ovsdb import requirements
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.processes import Spawner
 
 FULL_DISK_FILE_LIMIT = 64
 """The size limit for a new file on a simulated full disk, in bytes.

@@ -21,25 +21,22 @@ from fake_kube.cluster import Cluster
 from fake_kube.leader_checker import LeaderChecker
 from fake_kube.profile import kube_ovn_profile, kubernetes_profile
 from harness.cluster import DATABASES, Database, DatabaseCopy, Report, raft_status
-from harness.cluster.backups.copy_scripts import CONVERT, LOAD, TIMER_OPTION
-from harness.cluster.backups.restore_scripts import STAGE, TRANSACT
-from harness.cluster.chassis import delete_command
-from harness.cluster.client_ports.probes import TIMED_OUT
-from harness.cluster.client_ports.script import ATTEMPT_TIMEOUTS
+from harness.cluster.backups.scripts import CONVERT, LOAD, STAGE, TIMER_OPTION, TRANSACT
+from harness.cluster.client_port_probes import ATTEMPT_TIMEOUTS, TIMED_OUT
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY, read_log
 from harness.cluster.faults import LATENT_FAULTS, NETWORK_FAULTS, Fault, FaultKind
-from harness.cluster.file_check import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
+from harness.cluster.file_checks import MAX_CHECK_ATTEMPTS, NO_RECORDS_MESSAGE, reports_damage
 from harness.cluster.raft_events import RaftEvent
-from harness.cluster.recording import RecordedMessage
 from harness.cluster.runs.quorum import QuorumReader
+from harness.cluster.runs.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import chassis_delete_command
 from harness.errors import BadInput, Inconclusive
 from harness.executor import NORTHD_BACKOFF_SECONDS, Capability, Reply, Timing
 from harness.executors.backend import strip_tool_output
 from harness.executors.base_runtime import CLIENT
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.ovsdb import database_files, election_trigger, jsonrpc, requirements, run_directories
-from harness.executors.ovsdb._quorum_watcher import QuorumWatcher
 from harness.executors.ovsdb.client import ProcessClient
 from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.container_runtime import ProcessRuntime
@@ -49,8 +46,8 @@ from harness.executors.ovsdb.machine import ProcessMachine
 from harness.executors.ovsdb.netns import NamespaceNetwork
 from harness.executors.ovsdb.network import HostNetwork, LoopbackNetwork
 from harness.executors.ovsdb.ovn_central import Environment
-from harness.executors.ovsdb.raft_events import ClusterFileReader
-from harness.executors.ovsdb.spawner import Spawner, collect_output
+from harness.executors.ovsdb.processes import Spawner, collect_output
+from harness.executors.ovsdb.raft_events import ClusterFileReader, QuorumWatcher
 from harness.tape import Tape
 from harness.util.signals import block_signals
 
@@ -458,7 +455,7 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         )
         if via is None:
             return Reply(1, "no sb server is running")
-        command = delete_command(node, has_node_object=node in self.kube.nodes)
+        command = chassis_delete_command(node, has_node_object=node in self.kube.nodes)
         return self._run("env", f"OVN_SB_DB=unix:{via.database_socket_path(Database.SB)}", *command)
 
     def _appctl(self, host: ProcessMachine, database: Database, *command: str) -> Reply:

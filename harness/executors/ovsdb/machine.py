@@ -20,7 +20,7 @@ from harness.executors.base_runtime import BaseMachine
 from harness.executors.ovsdb import jsonrpc
 from harness.executors.ovsdb.disk_faults import FaultyDisk
 from harness.executors.ovsdb.network import HostNetwork
-from harness.executors.ovsdb.spawner import Spawner, collect_output
+from harness.executors.ovsdb.processes import Spawner, collect_output
 
 GRACE_PERIOD = 1.0
 """The grace period between SIGTERM and SIGKILL, in real seconds."""

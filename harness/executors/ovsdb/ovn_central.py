@@ -28,7 +28,7 @@ from harness.executors.ovsdb.clock import RealClock, Workers
 from harness.executors.ovsdb.jsonrpc import ServerState, server_state
 from harness.executors.ovsdb.machine import ContainerProcesses, Over, ProcessMachine, ToolOutput
 from harness.executors.ovsdb.network import HostNetwork
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.processes import Spawner
 
 SERVER_START_TIMEOUT = 15.0
 """The timeout for a new server to respond on its control socket, in real seconds."""

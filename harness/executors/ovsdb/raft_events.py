@@ -1,20 +1,25 @@
-"""Tail the database files of real servers, and convert new records to Raft events.
+"""Observe real servers: convert the new records in their database files to Raft events, and record their quorum.
 
 Each file is kept open, so that a server's writes to a deleted or replaced file are read too.
+
+The quorum is recorded whenever a server stops, and whenever the statuses are read.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+import subprocess
+import threading
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO
 
 from fake_raft.file import RecordBody, parse_records, scan_records
 from fake_raft.file_records import parse_header
 from fake_raft.process import ProcessStarted
-from harness.cluster import DATABASES, Database
+from harness.cluster import DATABASES, Database, Report
 from harness.cluster.raft_events import EventSource, FileRewritten, RaftEvent
+from harness.cluster.runs.quorum import QuorumLog, QuorumReader
 from harness.executors.ovsdb.container_runtime import ProcessRuntime
 from harness.executors.sim.raft_events import FACT_CONVERTERS, to_opened_event
 
@@ -101,3 +106,54 @@ class DatabaseFileReader:
         is_same_server = source == self._source and not opened.joining
         self._source = source
         yield RaftEvent(at, source, FileRewritten(opened.contents) if is_same_server else opened)
+
+
+class QuorumWatcher:
+    """The last status of each server process, combined with whether that process is still running.
+
+    A stop takes effect immediately, so no outage can start and end between two polls. A start or a configuration change
+    takes effect with the next status. ``now`` returns the time on the executor's clock.
+    """
+
+    def __init__(self, machines: ProcessRuntime, now: Callable[[], float]) -> None:
+        self._machines = machines
+        self._now = now
+        self._log = QuorumLog()
+        self._lock = threading.Lock()
+        self._reports: dict[tuple[str, Database], tuple[subprocess.Popen[bytes], Report]] = {}
+        for machine in machines.hosts.values():
+            machine.on_process_change = self.update
+
+    def running_servers(self) -> list[tuple[Database, str]]:
+        """Return the database and the node of each server process that is neither dead nor paused."""
+        return [
+            (database, node)
+            for database in DATABASES
+            for node in self._machines.hosts
+            if self._find_running_process(node, database) is not None
+        ]
+
+    def update(self, reports: Iterable[Report] = ()) -> None:
+        """Record the current quorum, given the new statuses in ``reports``. Any thread may call this."""
+        with self._lock:
+            for report in reports:
+                if (process := self._find_running_process(report.node, report.database)) is not None:
+                    self._reports[report.node, report.database] = process, report
+            for database in DATABASES:
+                current = [
+                    report
+                    for process, report in self._reports.values()
+                    if report.database is database and process is self._find_running_process(report.node, database)
+                ]
+                self._log.record(self._now(), database, current)
+
+    def open_reader(self) -> QuorumReader:
+        with self._lock:
+            return self._log.open_reader(self._now())
+
+    def _find_running_process(self, node: str, database: Database) -> subprocess.Popen[bytes] | None:
+        machine = self._machines.hosts[node]
+        process = machine.servers.get(database)
+        if process is None or process.poll() is not None or process.pid in machine.paused_pids:
+            return None
+        return process

@@ -16,8 +16,8 @@ import tempfile
 import time
 from pathlib import Path
 
-from harness.executors.ovsdb import linux
-from harness.executors.ovsdb.spawner import RUN_VARIABLE
+from harness.executors.ovsdb import processes
+from harness.executors.ovsdb.processes import RUN_VARIABLE
 
 KEEP_MARKER = "kept"
 _DIRECTORY_NAME_PATTERN = re.compile(r"ovnswap-(?P<pidns>\d+)-(?P<pid>\d+)-(?P<start>\d+)-\w+")
@@ -34,7 +34,7 @@ def base_directory() -> Path:
 def make_run_directory() -> Path:
     """Create and return a run directory that this process owns."""
     pid = os.getpid()
-    prefix = f"ovnswap-{linux.pid_namespace()}-{pid}-{linux.start_ticks(pid)}-"
+    prefix = f"ovnswap-{processes.pid_namespace()}-{pid}-{processes.start_ticks(pid)}-"
     return Path(tempfile.mkdtemp(prefix=prefix, dir=base_directory()))
 
 
@@ -76,7 +76,7 @@ def kill_run_processes(directory: Path) -> None:
 
 def find_run_processes(directory: Path) -> list[int]:
     """Return the IDs of a run's live processes."""
-    return linux.processes_with_variable(RUN_VARIABLE, str(directory))
+    return processes.processes_with_variable(RUN_VARIABLE, str(directory))
 
 
 def _is_abandoned(directory: Path) -> bool:
@@ -87,6 +87,6 @@ def _is_abandoned(directory: Path) -> bool:
         return False
     if match is None or directory.is_symlink() or not directory.is_dir() or status.st_uid != os.geteuid():
         return False
-    if int(match["pidns"]) != linux.pid_namespace() or (directory / KEEP_MARKER).exists():
+    if int(match["pidns"]) != processes.pid_namespace() or (directory / KEEP_MARKER).exists():
         return False
-    return linux.start_ticks(int(match["pid"])) != int(match["start"])
+    return processes.start_ticks(int(match["pid"])) != int(match["start"])

@@ -20,7 +20,7 @@ from harness.cluster import Database
 from harness.cluster.addresses import host_of, raft_address
 from harness.cluster.spec import ClusterSpec, DatabaseFile
 from harness.errors import BadInput
-from harness.util.bounded_read import MIB, read_bounded
+from harness.util.files import MIB, read_bounded
 
 FILE_MAGIC = b"OVSDB "
 COPY_ADVICE = "copy the file from a running member: /etc/origin/ovn/ovnnb_db.db or ovnsb_db.db"

@@ -11,12 +11,12 @@ from fake_kube.objects import Pod
 from fake_kube.profile import KubeOvnProfile, kube_ovn_profile, kubernetes_profile
 from fake_raft import Network, ServerStatus, VirtualClock, by_version, check_file
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, MemberStatus, Report, raft_status
-from harness.cluster.client_ports.probes import REFUSED, TIMED_OUT
+from harness.cluster.client_port_probes import REFUSED, TIMED_OUT
 from harness.cluster.costs import cost_profile
 from harness.cluster.faults import EVERY_FAULT, Fault, FaultKind
 from harness.cluster.raft_events import RaftEvent
-from harness.cluster.recording import RecordedMessage
 from harness.cluster.runs.quorum import QuorumLog, QuorumReader
+from harness.cluster.runs.recording import RecordedMessage
 from harness.cluster.sizes import MIB
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
@@ -24,14 +24,13 @@ from harness.executor import Capability, Reply, Timing
 from harness.executors.fake_kubernetes import FakeKubeExecutor
 from harness.executors.setup_transfers import is_setup_transfer
 from harness.executors.sim import database_files, message_trace
-from harness.executors.sim._chosen_leader import choose_leader
 from harness.executors.sim.client import SimulatedClient
 from harness.executors.sim.container_runtime import SimulatedRuntime
+from harness.executors.sim.elections import choose_leader, run_retried_write
 from harness.executors.sim.machine import MICROSECONDS_PER_SECOND, SecondsClock, SharedSimState, SimulatedMachine
 from harness.executors.sim.northd import Northd
 from harness.executors.sim.raft_events import JournalReader
 from harness.executors.sim.restored_rows import apply_restores
-from harness.executors.sim.retried_write import run_retried_write
 from harness.executors.sim.size_model import SizeModel
 from harness.tape import Tape
 

@@ -8,7 +8,7 @@ from fake_raft import VirtualClock, messages
 from fake_raft.messages import AppendRequest, Entry, Message
 from fake_raft.network import Network, split_address
 from harness.cluster import DATABASES, Database
-from harness.cluster.recording import RecordedMessage
+from harness.cluster.runs.recording import RecordedMessage
 
 _DATABASES_BY_PORT = {str(database.raft_port): database for database in DATABASES}
 

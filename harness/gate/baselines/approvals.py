@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 
 from harness.cluster import Versions
-from harness.cluster.runs.symptom import WRITE_STALL
+from harness.cluster.problems import WRITE_STALL
 from harness.errors import BadInput
 from harness.gate.baselines.read_files import APPROVALS_FILE, hash_file, list_read_files
 from harness.gate.result import FAILED, FAULT_FREE_STAGES, GateResult

@@ -1,8 +1,8 @@
 """Compare a procedure with its baseline (``--against``): first their steps, then their runs of the same cases.
 
 The baseline does not go through the gate's stages. The metrics come from fault-free runs, so the baseline only repeats
-the procedure's ``calm`` stage and the failures that the report shows. For a pull request, ``base_runs.py`` also repeats
-every other failed run.
+the procedure's ``calm`` stage and the failures that the report shows. For a pull request, ``inheritance.py`` also
+repeats every other failed run.
 """
 
 from __future__ import annotations
@@ -14,15 +14,13 @@ from dataclasses import replace
 from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
-from harness.gate._exemptions import PlanExemptions
-from harness.gate.baselines.error import UnusableBaseline
-from harness.gate.baselines.fault_mapping import group_cases, map_faults
+from harness.gate.baselines.case_mapping import group_cases, map_faults
 from harness.gate.baselines.step_changes import StepChanges, compare_steps
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.comparison import compare_with_baseline
+from harness.gate.exemptions import PlanExemptions
 from harness.gate.result import MAX_DETAILED_FAILURES, GateMetrics, GateResult, compute_metrics, is_failed_run
 from harness.gate.stages import READING_SECONDS
-from harness.gate.subject import Subject
+from harness.gate.subject import Subject, UnusableBaseline
 from harness.procedures.mutations import make_step_keys
 from harness.procedures.request import build_plan
 from harness.rehearsal import worker_pool
@@ -40,6 +38,18 @@ BaselineRunner = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tu
 It yields each case with the baseline's run. It omits the cases that the baseline cannot run, and its exempt runs.
 A case has several runs if its fault has no exact position in the baseline.
 """
+
+MAX_PASS_RATE_DROP = 1.0
+"""The allowed drop in the pass rate, in percentage points."""
+MAX_STALL_INCREASE = 12.0
+"""The allowed increase of the longest write stall over the baseline's, in simulated seconds.
+
+It equals one worst-case election, which takes twice the election timer of 5 s, plus 2 s.
+"""
+MAX_ZERO_TOLERANCE_INCREASE = 60.0
+"""The allowed extra time without fault tolerance, in simulated seconds: about one pod restart, including its probes."""
+MAX_QUORUM_LOSS_INCREASE = 0.0
+"""The allowed extra time without quorum, in simulated seconds."""
 
 
 def compare_steps_by_cluster(
@@ -78,7 +88,7 @@ def list_tested_sizes(subject: Subject) -> tuple[int, ...]:
     """Return the sizes of the clusters on which the gate tests ``subject``."""
     if subject.procedure != ProcedureName.SCRIPT:
         return tuple(variant.members for variant in subject.select_clusters())
-    from harness.gate._scripts.program_lab import infer_program_lab  # Most gates do not need the interpreter.
+    from harness.gate.script_campaign import infer_program_lab  # Most gates do not need the interpreter.
 
     with suppress(BadInput), use_stubs(subject.stubs):  # The gate reports the problem if it runs the program.
         return (infer_program_lab(subject).members,)
@@ -175,3 +185,59 @@ def _compare_tolerance(pairs: Sequence[tuple[_Run, _Run]]) -> Iterator[str]:
         now, before = map(min, zip(*tolerances, strict=True))
         if now < before:
             yield f"the lowest fault tolerance fell from {before} to {now} on a {members}-member cluster"
+
+
+def compare_with_baseline(new: GateResult, old: GateResult) -> GateResult:
+    """Return the result ``new`` with a list of the metrics in which it is worse than the baseline result ``old``.
+
+    Durations and restarts are compared only for clusters on which both procedures ran.
+    """
+    new.baseline_name, new.baseline_metrics = old.subject.label, old.metrics
+    new.compared_runs = min(new.runs, old.runs)
+    current, baseline, regressions = new.metrics, old.metrics, list[str]()
+    if current.pass_percent < baseline.pass_percent - MAX_PASS_RATE_DROP:
+        rates = f"from {baseline.pass_percent:.1f} % to {current.pass_percent:.1f} %"
+        regressions.append(f"the pass rate fell {rates} in the compared cases")
+    descriptions = {str(variant): variant.description for variant in new.variants}
+    for label, now, before, allowed in (
+        ("the longest write stall", current.stall_seconds, baseline.stall_seconds, MAX_STALL_INCREASE),
+        (
+            "the time without fault tolerance",
+            _zero_tolerance_seconds(current),
+            _zero_tolerance_seconds(baseline),
+            MAX_ZERO_TOLERANCE_INCREASE,
+        ),
+        (
+            "the time without quorum",
+            current.quorum_loss_seconds,
+            baseline.quorum_loss_seconds,
+            MAX_QUORUM_LOSS_INCREASE,
+        ),
+    ):
+        worst = max(
+            (shape for shape in now if shape in before),
+            key=lambda variant: now[variant] - before[variant],
+            default=None,
+        )
+        if worst is not None and now[worst] > before[worst] + allowed:
+            cluster = descriptions.get(worst, worst)
+            regressions.append(f"{label} rose from {before[worst]:.0f} s to {now[worst]:.0f} s on {cluster}")
+    for variant, restarts in current.switch_restarts.items():
+        previous = baseline.switch_restarts.get(variant)
+        if restarts is not None and previous is not None and restarts.without_handover > previous.without_handover:
+            counts = f"from {previous.without_handover} to {restarts.without_handover}"
+            cluster = descriptions.get(variant, variant)
+            regressions.append(f"the ovs-ovn restarts without flow handover rose {counts} on {cluster}")
+            break
+    new.regressions = tuple(regressions)
+    return new
+
+
+def _zero_tolerance_seconds(metrics: GateMetrics) -> dict[str, float]:
+    """Return, for each tested cluster, the seconds during which it had no quorum or could not tolerate a failure.
+
+    Both are counted together. Otherwise, a procedure that barely keeps quorum would look worse than one that loses it.
+    """
+    return {
+        shape: seconds + metrics.quorum_loss_seconds[shape] for shape, seconds in metrics.zero_tolerance_seconds.items()
+    }

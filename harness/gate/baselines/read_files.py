@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from harness.gate.subject import Subject
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.runbooks.formats.source_file import find_called_files
 
 APPROVALS_FILE = "gate-approvals.txt"

@@ -12,19 +12,17 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
 from harness.gate import script_campaign
-from harness.gate._scripts.program_lab import infer_program_lab
-from harness.gate._scripts.summary import summarize_script_run
+from harness.gate.baselines.case_mapping import group_cases, map_faults
 from harness.gate.baselines.command_changes import compare_commands
-from harness.gate.baselines.error import UnusableBaseline
-from harness.gate.baselines.fault_mapping import group_cases, map_faults
 from harness.gate.baselines.step_changes import StepChanges
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script
-from harness.gate.subject import KUBECTL_SECONDS, Subject
+from harness.gate.script_campaign import SCRIPT_REQUEST, Script, infer_program_lab
+from harness.gate.script_evaluation import summarize_script_run
+from harness.gate.subject import KUBECTL_SECONDS, Subject, UnusableBaseline
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import campaign
-from harness.runbooks.execution.script_run import ScriptRun
+from harness.runbooks.execution.result import ScriptRun
 
 RunLookup = Callable[[Case], ScriptRun]
 """A function that returns the run of the script under test for a fault-free case."""

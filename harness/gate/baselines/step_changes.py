@@ -40,7 +40,7 @@ from harness.runbooks.lint.step_edits import (
     find_step_edits,
     select_rule,
 )
-from harness.runbooks.reader import Runbook
+from harness.runbooks.runbook import Runbook
 
 RULES_BY_ID = {rule.id: rule for rule in PLAN_RULES}
 COMPARISON_FIX = f"restore the baseline's steps, or approve the change in {APPROVALS_FILE} if it is intended"

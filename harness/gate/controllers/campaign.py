@@ -12,17 +12,17 @@ from itertools import islice, zip_longest
 from math import inf
 from pathlib import Path
 
-from harness.cluster.ovs_restart.counting import find_worst_restarts
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import find_worst_restarts
 from harness.emulator import machine_events
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.machine_events import MachineEvent
 from harness.emulator.practice_report import abbreviate
 from harness.emulator.sandbox import bubblewrap
 from harness.errors import BadInput, ExitCode
+from harness.gate.controllers.controller import Controller
 from harness.gate.controllers.single_run import (
     FAULT_DESCRIPTIONS,
-    Controller,
     ControllerFailure,
     ControllerFault,
     ControllerRun,
@@ -30,16 +30,16 @@ from harness.gate.controllers.single_run import (
     run_controller,
     select_suspect_changes,
 )
-from harness.gate.program_result import VERDICTS, ControllerReport, overall_exit_code
+from harness.gate.result import VERDICTS_BY_EXIT_CODE, ControllerReport, overall_exit_code
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.rehearsal.worker_pool import campaign, is_cancelled
 from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.util.durations import format_signed_clock
+from harness.util.files import TextFiles
 from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word
 from harness.util.signals import StopFlag, stop_on_signals
-from harness.util.text_files import TextFiles
 
 DEFAULT_FAULT_RUNS = len(FAULT_DESCRIPTIONS)
 """The default for ``--runs``, the number of fault runs per event. It allows one run for each fault type."""
@@ -423,11 +423,11 @@ def _format_report(
 ) -> Iterable[str]:
     """Yield the lines of the human-readable report."""
     if not results:
-        yield f"{VERDICTS[code]}: {clean(controller.command)}: no event was tested completely"
+        yield f"{VERDICTS_BY_EXIT_CODE[code]}: {clean(controller.command)}: no event was tested completely"
         return
     count = sum(2 + len(entry.hurt) for entry in results)
     totals = f"{count_noun(len(results), 'event')}, {count_noun(count, 'run')} in {seconds:.0f} s"
-    yield f"{VERDICTS[code]}: {clean(controller.command)}: {totals}"
+    yield f"{VERDICTS_BY_EXIT_CODE[code]}: {clean(controller.command)}: {totals}"
     yield ""
     width = max(len(entry.name) for entry in results) + 2
     yield f"{'EVENT':{width}}{'NO CONTROLLER':15}{'CONTROLLER':12}CONTROLLER AND FAULTS"
@@ -532,7 +532,7 @@ def _report_data(
     events = [
         {
             "event": result.name,
-            "verdict": VERDICTS[_event_exit_code(result)],
+            "verdict": VERDICTS_BY_EXIT_CODE[_event_exit_code(result)],
             "alone": run_data(result, result.run_without_controller),
             "runs": [run_data(result, outcome) for outcome in (result.fault_free, *result.hurt)],
             "cause": result.causing_request
@@ -548,6 +548,6 @@ def _report_data(
         "apiVersion": "ovnswap/v1",
         "kind": "ControllerRuns",
         "controller": controller.command,
-        "verdict": VERDICTS[code],
+        "verdict": VERDICTS_BY_EXIT_CODE[code],
         "events": events,
     }

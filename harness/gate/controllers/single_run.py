@@ -8,7 +8,6 @@ import math
 import os
 import re
 import shlex
-import shutil
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -20,10 +19,9 @@ from typing import NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, Database
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import SwitchRestarts
 from harness.emulator.clock import LabClock
-from harness.emulator.kube.pod_commands import describe_unknown_command
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.machine_events import MachineEvent, keeps_quorum
 from harness.emulator.practice import PracticeResult, is_tidiness_violation
@@ -31,16 +29,17 @@ from harness.emulator.practice_report import abbreviate
 from harness.emulator.sandbox import bubblewrap
 from harness.emulator.sandbox.clock import SandboxClock
 from harness.emulator.sandbox.unsupported import assess_unsupported
-from harness.emulator.state_dirs import HOST, KUBECONFIG
+from harness.emulator.workloads import describe_unknown_command
 from harness.errors import BadInput, parsing_file
-from harness.gate.controllers.manifests import (
+from harness.gate.controllers.controller import (
+    Controller,
     ControllerPod,
     derive_controller_pod,
     load_manifests,
     parse_manifests,
     select_lab_objects,
 )
-from harness.runbooks.execution.script_run import SandboxLab, open_sandbox_lab
+from harness.runbooks.execution.sandbox_lab import SandboxLab, open_sandbox_lab
 from harness.runner.evaluation import StallLimit
 from harness.util.durations import format_signed_clock
 from harness.util.phrases import count_noun
@@ -78,7 +77,7 @@ POLL_SECONDS = 0.5
 
 The interval is long because dozens of such runs may be active concurrently.
 """
-SERVICE_ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount"
+
 LIVENESS_PATHS = ("/leases", "/events")
 """URL fragments of requests that only report liveness or events. They do not count as changes."""
 UNRELATED_PATHS = ("/nodes/", "/namespaces/default/")
@@ -94,8 +93,7 @@ _MEMBER_REQUEST = re.compile(
 SAME_FAILURE_SECONDS = 60.0
 """The maximum difference in simulated seconds between the times of two runs' failures that count as the same."""
 WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "CustomResourceDefinition")
-PROTECTED_VARIABLES = ("HOME", "KUBECONFIG", "PATH")
-"""The sandbox's environment variables that manifests cannot override."""
+
 MAX_LOG_BYTES = 16 * 1024**2
 """The number of bytes kept from the end of a controller's output."""
 
@@ -119,75 +117,6 @@ GOLDEN_RATIO = (1 + math.sqrt(5)) / 2
 """The golden ratio, used to spread faults evenly over a run: the fractional parts of its multiples are well spaced."""
 SERVER_FAULTS = ("crash", "cut-off")
 """The faults that can cause quorum loss regardless of what the controller does."""
-
-
-@dataclass(frozen=True, slots=True)
-class Controller:
-    """The controller under test. ``command`` is a shell command that runs in ``directory``."""
-
-    command: str
-    directory: Path
-    manifests: Path | None = None
-    max_stall: float | None = None
-    """The longest write stall that the user accepts, in seconds, or None for the default limit."""
-
-    @property
-    def program(self) -> Path:
-        """The absolute path of the executable. Raises :class:`BadInput` if it is not found."""
-        words = [word for word in shlex.split(self.command) if "=" not in word]
-        name = words[0] if words else ""
-        executable = shutil.which(self.directory / name if "/" in name else name)
-        if executable is None:
-            raise BadInput(
-                f"controller executable {name!r} not found",
-                todo="pass the command that starts it, such as --controller './manager OPTIONS'",
-            )
-        return Path(executable).absolute()
-
-    @property
-    def is_python(self) -> bool:
-        """Whether the controller is a Python program. Only those can run in simulated time instead of real time."""
-        if self.program.name.startswith("python"):
-            return True
-        with self.program.open("rb") as file:
-            return b"python" in file.readline(200) and file.seek(0) == 0 and file.read(2) == b"#!"
-
-    def prepare_sandbox(self, lab: SandboxLab, pod: ControllerPod) -> list[str]:
-        """Write the controller's credentials and mounted files, and return the bubblewrap options for its sandbox.
-
-        The sandbox has the controller's directory without hidden entries, its virtual environment, and the files and
-        variables of ``pod``.
-        """
-        program, options = self.program, list[str]()
-        if self.directory in (Path.home(), Path("/")):
-            raise BadInput(
-                f"cannot run a controller from {self.directory}",
-                why="the sandbox would expose the files in this directory to it",
-                todo="run this command from the controller's own directory",
-            )
-        for path in sorted(self.directory.iterdir()):
-            if path.is_symlink():
-                options += ["--symlink", str(path.readlink()), str(path)]
-            elif not path.name.startswith("."):
-                options += ["--ro-bind", str(path), str(path)]
-        needed = bubblewrap.virtualenv_paths(program) or [str(program)]
-        for name in [*needed, *([str(self.manifests)] if self.manifests else [])]:
-            options += ["--ro-bind", name, name]
-        token = lab.server.token_for(pod.namespace, pod.service_account) if pod.service_account else lab.server.token
-        lab.server.write_kubeconfig(lab.folder / KUBECONFIG, bubblewrap.API_PORT, token)
-        authority = (lab.folder / KUBECONFIG).with_suffix(".crt").read_text()
-        credentials = {"token": token, "ca.crt": authority, "namespace": pod.namespace}
-        files = {**pod.files, **{f"{SERVICE_ACCOUNT_DIR}/{name}": text.encode() for name, text in credentials.items()}}
-        for number, (name, content) in enumerate(files.items()):
-            (lab.folder / f"mounted-{number}").write_bytes(content)
-            options += ["--ro-bind", str(lab.folder / f"mounted-{number}"), name]
-        options += ["--dir", str(self.directory), "--chdir", str(self.directory)]
-        variables = {name: value for name, value in pod.variables.items() if name not in PROTECTED_VARIABLES}
-        variables |= {"KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(bubblewrap.API_PORT)}
-        variables |= {"PYTHONHASHSEED": "0", "PYTHONPATH": "/lab/inside", "PYTHONUNBUFFERED": "1"}
-        if isinstance(lab.clock, SandboxClock):
-            options += ["--ro-bind", str(lab.folder / "clock"), "/lab/clock"]
-        return options + [word for name, value in variables.items() for word in ("--setenv", name, value)]
 
 
 class ControllerFault(NamedTuple):

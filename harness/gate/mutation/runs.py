@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from itertools import islice
 
-from harness.gate.mutation.clusters import (
+from harness.gate.mutation.mutants import (
     DEFAULT_CLUSTER,
     MutantCluster,
     apply_mutation,

@@ -12,11 +12,17 @@ from pathlib import Path
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
 from harness.gate import script_campaign
-from harness.gate._scripts.bash_check import is_sandbox_required
-from harness.gate._scripts.program_lab import infer_program_lab
-from harness.gate.mutation._verdicts import GateVerdict, limit_settings
+from harness.gate.bash_check import is_sandbox_required
 from harness.gate.mutation.runs import EQUIVALENT, MutantResult
-from harness.gate.mutation.scoring import MutantProgressCallback, MutationScore, collect_score, sample_mutants
+from harness.gate.mutation.scoring import (
+    GateVerdict,
+    MutantProgressCallback,
+    MutationScore,
+    collect_score,
+    limit_settings,
+    sample_mutants,
+)
+from harness.gate.script_campaign import infer_program_lab
 from harness.gate.script_stages import gate_program
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject

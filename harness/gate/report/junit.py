@@ -16,7 +16,7 @@ from harness.gate.report.text import (
     verdict_line,
 )
 from harness.gate.result import FailureMode, GateResult
-from harness.report.rehearsal_text import event_log_lines, explanation_lines
+from harness.report.rehearsal.text import event_log_lines, explanation_lines
 from harness.util.phrases import count_noun
 
 _ILLEGAL_XML_CHARACTERS = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")

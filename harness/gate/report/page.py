@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from harness.gate.report._exposure import format_exposures
-from harness.gate.report._verdict import describe_outcome
+from harness.gate.exposure import format_exposures
+from harness.gate.report.json_data import overall_verdict
 from harness.gate.report.text import (
     MAX_SHOWN_FAILURES,
     conclusion_lines,
@@ -22,10 +22,10 @@ from harness.gate.report.text import (
     format_verdict,
     list_verdict_limits,
     max_over_clusters,
-    overall_verdict,
     replay_result,
     suggest_next_command,
 )
+from harness.gate.report.verdict import describe_outcome
 from harness.gate.result import PASSED, FailureMode, GateResult, StageResult
 from harness.rehearsal import single_run
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table

@@ -1,4 +1,4 @@
-"""Format the gate's results as human-readable text and as JSON data."""
+"""Format the gate's results as human-readable text."""
 
 from __future__ import annotations
 
@@ -8,34 +8,29 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-from harness.cluster import Versions
-from harness.cluster.ovs_restart.counting import find_worst_restarts
+from harness.cluster.problems import FAILED_SCRIPT
 from harness.cluster.procedure_names import ProcedureName
-from harness.cluster.runs.symptom import FAILED_SCRIPT
+from harness.cluster.switches import find_worst_restarts
 from harness.emulator.stubs import describe_stubs
-from harness.gate._scripts.bash_check import (
-    describe_bash_check,
-    is_sandbox_required,
-    list_bash_caveats,
-    serialize_bash_check,
-)
-from harness.gate._untested_releases import describe_tested_releases, describe_versions, find_untested_branches
 from harness.gate.baselines.approvals import ComparisonFinding
 from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.cases.selection import ALL_CASES
-from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.comparison import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
+from harness.gate.bash_check import describe_bash_check, is_sandbox_required, list_bash_caveats
+from harness.gate.exposure import format_exposures
 from harness.gate.gaps import advise_without_stub, describe_unsupported
-from harness.gate.report._exposure import format_exposures, serialize_exposures
-from harness.gate.report._pull_request import (
+from harness.gate.releases import describe_tested_releases, describe_versions
+from harness.gate.report.verdict import (
+    STORED_VALUES_ASSUMPTION,
     count_failed_runs,
     count_fault_free_failures,
     describe_accepted_failures,
+    describe_outcome,
+    describe_tested,
     list_accepted_failures,
     list_accepted_gaps,
+    list_pass_remarks,
+    list_run_warnings,
+    relies_on_stored_values,
 )
-from harness.gate.report._stored_values import STORED_VALUES_ASSUMPTION, relies_on_stored_values
-from harness.gate.report._verdict import describe_outcome, describe_tested, list_pass_remarks, list_run_warnings
 from harness.gate.result import (
     FAILED,
     INCONCLUSIVE,
@@ -45,20 +40,19 @@ from harness.gate.result import (
     GateMetrics,
     GateResult,
 )
-from harness.procedures.plan import API_VERSION
+from harness.gate.settings import ALL_CASES
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.verdict import Verdict
-from harness.report.rehearsal_parts.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
-from harness.report.rehearsal_text import event_log_lines, explanation_lines, replay_command, subject, summary_data
-from harness.report.switch_text import format_switch_facts, serialize_restarts
-from harness.report.uncopied_problems import serialize_uncopied
+from harness.report.rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
+from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command, subject
+from harness.report.switch_text import format_switch_facts
 from harness.report.wording import format_violation
-from harness.runbooks.execution_method import format_execution_method
 from harness.runbooks.lint import LintFinding
 from harness.runbooks.lint.rules import NOT_REACHED
+from harness.runbooks.runbook import format_execution_method
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -561,10 +555,10 @@ def format_real_replay(failure: FailureMode) -> Iterator[str]:
 
 def format_replay_command(result: GateResult, case: Case) -> str:
     """Return the command that replays ``case``."""
-    return replay_command(case, _replay_arguments(result, case))
+    return replay_command(case, build_replay_arguments(result, case))
 
 
-def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
+def build_replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
     tested = result.subject
     is_script, verb, node = (
         case.request.procedure == ProcedureName.SCRIPT,
@@ -586,162 +580,3 @@ def _replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         new_nodes=tested.new_nodes,
         uses_sandbox=is_sandbox_required(result.bash_check),
     )
-
-
-def gate_data(results: Sequence[GateResult]) -> dict[str, Any]:
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "Gate",
-        "verdict": overall_verdict(results),
-        "thresholds": {
-            "survivedLessPercent": MAX_PASS_RATE_DROP,
-            "stallMoreSeconds": MAX_STALL_INCREASE,
-            "toleranceZeroMoreSeconds": MAX_ZERO_TOLERANCE_INCREASE,
-        },
-        "subjects": [_subject_data(result) for result in results],
-    }
-
-
-def overall_verdict(results: Sequence[GateResult]) -> str:
-    verdicts = {result.verdict for result in results}
-    return "failed" if "failed" in verdicts else "nothing" if "nothing" in verdicts else "passed"
-
-
-def _subject_data(result: GateResult) -> dict[str, Any]:
-    return {
-        "subject": result.subject.label,
-        "file": result.subject.file or None,
-        "verb": result.subject.verb,
-        "planDigest": result.digest,
-        "verdict": result.verdict,
-        "way": result.execution_method or None,
-        "bashCheck": serialize_bash_check(result.bash_check),
-        "stubs": [stub.as_dict() for stub in result.subject.stubs],
-        "notRun": result.not_run_reason or None,
-        "refused": [command.as_dict() for command in result.refused],
-        "reasons": list(result.reasons),
-        "waiver": {"steps": list(result.waived_steps), "accepted": not result.has_unaccepted_waiver}
-        if result.waived_steps
-        else None,
-        "kubeOvnReleases": list(result.tested_releases),
-        "untestedKubeOvnReleases": find_untested_branches(result.tested_releases),
-        "tested": [cluster_variant_data(variant) for variant in result.tested_variants],
-        "otherReleases": [
-            {
-                **_versions_data(run.versions),
-                "problem": run.problem or None,
-                "replay": format_replay_command(result, run.summary.case),
-            }
-            for run in result.other_releases
-        ],
-        "untestedHazards": result.untested_hazards_reason or None,
-        "warnings": [remark.text for remark in list_run_warnings(result)],
-        **serialize_uncopied(result.subject.base),
-        "maxStallSeconds": result.subject.max_stall,
-        "substitution": result.subject.substitution or None,
-        "partial": result.incomplete_reason or None,
-        "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
-        "handover": {"runs": result.handover_runs, "skippedSteps": list(result.skipped_steps)},
-        "sample": result.is_sample,
-        "shard": str(result.selection.shard) if result.selection.shard.count > 1 else None,
-        "selectedFaults": list(result.selection.faults) or None,
-        "seconds": round(result.seconds, 1),
-        "shapes": [str(shape) for shape in result.variants],
-        "unfit": [{"shape": str(shape), "reason": reason} for shape, reason in result.skipped_variants],
-        "stages": [
-            {
-                "name": stage.name,
-                "tried": stage.total_runs,
-                "bad": stage.failed_runs,
-                "exempt": stage.exempt_runs,
-                "withoutEffect": stage.ineffective_runs,
-                "whole": stage.is_complete,
-                "cpuSeconds": round(stage.cpu_seconds, 2),
-            }
-            for stage in result.stages
-        ],
-        "exemptRuns": result.exempt_runs,
-        "exemptRunsWithoutQuorum": result.exempt_runs_without_quorum,
-        "figures": _metrics_data(result.metrics),
-        "exposure": serialize_exposures(result.exposures, lambda case: format_replay_command(result, case)),
-        "against": {
-            "subject": result.baseline_name,
-            "figures": _metrics_data(result.baseline_metrics),
-            "worse": list(result.regressions),
-            "comparedRuns": result.compared_runs,
-            "stepChanges": list(result.step_changes),
-            "approvalDigest": result.approval_digest or None,
-            "approval": result.approval or None,
-            "approvedWorse": list(result.approved_regressions),
-        }
-        if result.baseline_metrics is not None
-        else None,
-        "pullRequest": _pull_request_data(result),
-        "findings": [finding.as_dict() for finding in result.findings],
-        "stories": [_failure_data(result, failure) for failure in result.failures],
-        "tolerated": [_failure_data(result, failure) for failure in result.tolerated_failures],
-    }
-
-
-def _pull_request_data(result: GateResult) -> dict[str, Any] | None:
-    if result.pull_request is None:
-        return None
-    return {
-        "casesDigest": result.pull_request.cases_digest,
-        "inherited": [_failure_data(result, failure) for failure in result.inherited_failures],
-        "approved": [_failure_data(result, failure) for failure in result.approved_failures],
-        "untested": [gap.description for gap in result.gaps],
-        "inheritedUntested": [gap.description for gap in result.inherited_gaps],
-        "approvedUntested": [gap.description for gap in result.approved_gaps],
-        "expiredApprovals": list(result.expired_approvals),
-        "approvalDigest": result.approval_digest or None,
-        "approval": result.approval or None,
-    }
-
-
-def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
-    return {
-        "survivedPercent": round(metrics.pass_percent, 2),
-        "longestStallSeconds": dict(metrics.stall_seconds),
-        "longestStallWithoutBackoffSeconds": dict(metrics.limited_stall_seconds),
-        "secondsToleratingNothing": dict(metrics.zero_tolerance_seconds),
-        "secondsWithoutMajority": dict(metrics.quorum_loss_seconds),
-        "lowestTolerance": metrics.lowest_tolerance,
-        "switchRestarts": {name: serialize_restarts(restarts) for name, restarts in metrics.switch_restarts.items()},
-        "runsWithSkippedHandovers": metrics.skipped_handovers.runs,
-    }
-
-
-def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
-    return {
-        "verdict": failure.verdict.value,
-        "what": failure.description,
-        "count": failure.count,
-        "stages": list(failure.stages),
-        "shapes": failure.variant_count,
-        "shape": cluster_variant_data(failure.variant),
-        "file": failure.file or result.subject.file or None,
-        "line": failure.line or None,
-        "ovsBug": failure.ovs_bug or None,
-        "baseDifference": failure.base_difference or None,
-        "excuse": failure.exemption_reason or None,
-        **summary_data(failure.shortest_run, _replay_arguments(result, failure.shortest_run.case)),
-        "onRealServers": summary_data(failure.real_server_run, _replay_arguments(result, failure.real_server_run.case))
-        if failure.real_server_run is not None
-        else failure.replay_skip_reason or None,
-        "confirmedOnRealServers": failure.is_confirmed,
-    }
-
-
-def cluster_variant_data(variant: ClusterVariant) -> dict[str, Any]:
-    return {
-        "members": variant.members,
-        "part": variant.target_role,
-        "anotherLeads": variant.has_moved_leader,
-        "asIn": variant.known_failure or None,
-        **_versions_data(variant.versions),
-    }
-
-
-def _versions_data(versions: Versions) -> dict[str, str]:
-    return {"kubernetes": ".".join(map(str, versions.kubernetes)), "kubeOvn": versions.kube_ovn, "ovs": versions.ovs}

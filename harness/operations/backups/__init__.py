@@ -1,1 +1,1 @@
-"""The checks and records of backups and restores on a real cluster."""
+"""The creation, storage and verification of backups, and the checks of a restore on a real cluster."""

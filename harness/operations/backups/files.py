@@ -1,26 +1,51 @@
-"""Verify and convert backup files on this machine. Neither needs a cluster, and neither changes its input."""
+"""Find, verify and convert backup files on this machine. This needs no cluster, and does not change the input.
+
+The search of a directory accounts for every entry that is not a backup. It also lists the files of archives, so that
+``verify --backup`` does not skip an archived backup.
+"""
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shutil
+import tarfile
 import tempfile
-from collections.abc import Sequence
+import zipfile
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from harness.cluster import DATABASES, backup_file
-from harness.cluster.backups.compression import decompress
-from harness.cluster.backups.copy_scripts import CONVERTED_RECORD
-from harness.cluster.backups.loading import list_stored_rows, read_records, require_ovsdb_tool
-from harness.cluster.backups.repair import diagnose_loading
+from harness.cluster import DATABASES
+from harness.cluster.backups import backup_file
+from harness.cluster.backups.backup_file import OVSDB_MAGIC, decompress, detect_compression, read_beginning
+from harness.cluster.backups.loading import diagnose_loading, list_stored_rows, read_records, require_ovsdb_tool
+from harness.cluster.backups.scripts import CONVERTED_RECORD
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.errors import BadInput
-from harness.operations.backups.search import find_backups, reject_archive
+from harness.operations.backups.store import LOCK_FILE
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, quote_path
 
 _CHECK_ID = "BACKUP"
 _SKIPPED_ID = "SKIPPED"
+
+_BACKUP_NAME = re.compile(r"(?:ovn[ns]b_db\.db|.*ovn[ns]b_db.*\.backup)(?:\.(?:tar|tgz|gz|xz|zst|bz2|lz4|zip))*", re.S)
+"""The names that ovnswap and ``kubectl ko`` give to backups. Such a file must not be skipped if it is empty."""
+
+EXTRACT_ADVICE = "extract it, verify the extracted files, and keep the archive outside the verified directory"
+
+_ZIP_MAGIC = b"PK\3\4"
+_MAGICS = (
+    *(_ZIP_MAGIC, b"7z\xbc\xaf\x27\x1c", b"Rar!\x1a\x07"),
+    *(b"\x1f\x8b", b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"\x04\x22\x4d\x18"),  # gzip, xz, bzip2, zstd and lz4
+    *(b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED", b"-----BEGIN PGP MESSAGE", b"Salted__"),
+)
+"""The first bytes of archives, compressed files and encrypted files."""
+_TAR_MAGIC, _TAR_MAGIC_OFFSET = b"ustar", 257
+_NAME = re.compile(r".*\.(?:(?:tar|tgz|txz|tbz2?|zip|7z|rar|cpio)(?:\.(?:gz|xz|bz2|zst|lz4))?|gpg|age)", re.S | re.I)
+"""The names of archives. An empty or damaged archive can only be recognized by its name."""
+_BEGINNING_BYTES = 1 << 20
 
 
 def verify_backups(path: Path) -> list[Check]:
@@ -130,3 +155,117 @@ def _repair_backup(path: Path, target: Path, *, drop_overwritten: bool) -> tuple
     with target.open("wb") as file:
         file.writelines(records)
     return len(list_stored_rows(records)), dropped
+
+
+def find_backups(directory: Path) -> tuple[list[Path], dict[Path, str]]:
+    """Return the files that must be verified, and the reason why each other entry is skipped."""
+    reasons: dict[Path, str] = {}
+    for parent, subdirectories, names in os.walk(directory, onerror=_reject_directory):
+        for name in subdirectories:
+            # A backup that is in progress keeps its incomplete files in a hidden directory.
+            if name.startswith("."):
+                reasons[Path(parent, name)] = "hidden directory"
+            elif Path(parent, name).is_symlink():
+                reasons[Path(parent, name)] = "symbolic link to a directory"
+        subdirectories[:] = [name for name in subdirectories if Path(parent, name) not in reasons]
+        for name in names:
+            # ovnswap and ovsdb-tool leave empty lock files next to the backups.
+            if name != LOCK_FILE and not name.endswith(".~lock~"):
+                reasons[Path(parent, name)] = _find_skip_reason(Path(parent, name))
+    backups = sorted(path for path, reason in reasons.items() if not reason)
+    return backups, {path: reason for path, reason in sorted(reasons.items()) if reason}
+
+
+def reject_archive(path: Path) -> None:
+    """Raise :class:`BadInput` if ``path`` is an archive, because the backups in it are not verified."""
+    if not path.is_file() or not is_archive(path.name, read_beginning(path)):
+        return
+    name = _find_archived_backup(path)
+    why = f"it contains {name!r}" if name else "it contains no backup"
+    raise BadInput(f"{path} is an archive, and was not verified", why=why, todo=EXTRACT_ADVICE)
+
+
+def _reject_directory(error: OSError) -> None:
+    raise BadInput(f"cannot list {error.filename}: {error.strerror}", todo="rerun this command as its owner")
+
+
+def _find_skip_reason(path: Path) -> str:
+    """Return why ``path`` is not a backup, or "" if it may be one."""
+    if _BACKUP_NAME.fullmatch(path.name):
+        return ""
+    try:
+        if not path.is_file():
+            return "not a regular file"
+        beginning = read_beginning(path)
+        if is_archive(path.name, beginning):
+            return "" if _find_archived_backup(path) else "an archive without a backup"
+    except (BadInput, OSError):
+        return ""  # The verification reports this error.
+    if not beginning and detect_compression(path):
+        return ""  # A failed backup that was piped to gzip leaves such a file.
+    return _find_content_skip_reason(beginning)
+
+
+def _find_archived_backup(path: Path) -> str:
+    """Return the name of the first file in the archive ``path`` that may be or contain a backup, or ""."""
+    for name, beginning in read_members(path):
+        is_named_like_backup = _BACKUP_NAME.fullmatch(name.rpartition("/")[2]) is not None
+        if is_named_like_backup or is_archive(name, beginning) or not _find_content_skip_reason(beginning):
+            return name
+    return ""
+
+
+def _find_content_skip_reason(beginning: bytes) -> str:
+    if not beginning.startswith(OVSDB_MAGIC):
+        return "not an OVSDB file" if beginning else "empty file"
+    try:
+        _, first_record, rest = beginning.split(b"\n", 2)
+        header = json.loads(first_record)
+        name = header["name"]
+    except (ValueError, LookupError, TypeError, RecursionError):
+        return ""  # The file is damaged, or it is a clustered file that starts with a large snapshot.
+    if name not in [database.schema for database in DATABASES]:
+        return "a database other than nb and sb"
+    if "remote_addresses" in header and not rest:
+        return "Raft header without data"
+    return ""
+
+
+def is_archive(name: str, beginning: bytes) -> bool:
+    """Check whether the file ``name``, whose content starts with ``beginning``, may hide a backup."""
+    if beginning.startswith(OVSDB_MAGIC):
+        return False
+    is_tar = beginning.startswith(_TAR_MAGIC, _TAR_MAGIC_OFFSET)
+    return is_tar or beginning.startswith(_MAGICS) or _NAME.fullmatch(name) is not None
+
+
+def read_members(path: Path) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the first MiB of each file in a tar or zip archive. Nothing is extracted.
+
+    Raise :class:`BadInput` if the archive has another format, or cannot be read to its end.
+    """
+    try:
+        with path.open("rb") as file:
+            is_zip = file.read(len(_ZIP_MAGIC)) == _ZIP_MAGIC
+        yield from _read_zip(path) if is_zip else _read_tar(path)
+    except Exception as error:  # Each decoder has its own exceptions, and Python can be built without some of them.
+        why = "it may contain a backup, and is damaged, encrypted or in an unsupported format"
+        raise BadInput(f"cannot read the archive {path}", why=why, todo=EXTRACT_ADVICE) from error
+
+
+def _read_zip(path: Path) -> Iterator[tuple[str, bytes]]:
+    with zipfile.ZipFile(path) as archive:
+        for member in archive.infolist():
+            with archive.open(member) as file:
+                yield member.filename, file.read(_BEGINNING_BYTES)
+
+
+def _read_tar(path: Path) -> Iterator[tuple[str, bytes]]:
+    with tarfile.open(path) as archive:
+        for member in archive:
+            if member.isfile() and (file := archive.extractfile(member)) is not None:
+                yield member.name, file.read(_BEGINNING_BYTES)
+        # tarfile stops silently at a missing or damaged header. A complete archive ends with a block of zeros.
+        archive.fileobj.seek(archive.offset)
+        if archive.fileobj.read(tarfile.BLOCKSIZE) != bytes(tarfile.BLOCKSIZE):
+            raise tarfile.ReadError("the end of the archive is missing")

@@ -1,23 +1,34 @@
-"""Run all checks of ``ovnswap verify`` on a real cluster."""
+"""Run all checks of ``ovnswap verify`` on a real cluster.
+
+The result states whether the client ports and the database files of all members were checked. A server runs from
+memory, so it looks healthy until it has to start from a damaged file.
+
+An ovn-northd must also be active. Without one, no change in nb reaches sb, so new pods get no network.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from harness.cluster import ClusterView
-from harness.cluster.logs.acceptance import Acceptance
-from harness.cluster.preflight import Check
-from harness.operations.backups.port_checks import verify_ports
-from harness.operations.history import inspect_cluster
-from harness.operations.verify.client_ports import report_client_ports
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster.client_port_probes import PortState
+from harness.cluster.evidence import SymptomKind
+from harness.cluster.file_checks import get_file_damage
+from harness.cluster.northd import ACTIVE_STATUS, STATUS_PREFIX
+from harness.cluster.preflight import FILE_NOT_VERIFIED, OK, REFUSED, Acceptance, Check
+from harness.executor import Reply
+from harness.operations.inspection import inspect_cluster
 from harness.operations.verify.last_run import check_last_run, find_recorded_change
-from harness.operations.verify.member_files import report_member_files, report_skipped_files
-from harness.operations.verify.northd import verify_northd
-from harness.operations.verify.not_checked import list_unanswered, mark_failed_queries
+from harness.operations.verify.not_checked import list_unanswered, mark_failed_queries, report_not_checked
+from harness.operations.verify.ports import verify_ports
+from harness.procedures.advice.search import diagnose
+from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.conditions.logged_faults import LOGS_NOT_READ
-from harness.procedures.remedies import diagnose
 from harness.report.status import build_status_report
+from harness.util.phrases import count_noun, join_names
+from harness.util.quoting import clean
 
 if TYPE_CHECKING:
     from harness.executors.kube.executor import KubernetesExecutor
@@ -25,6 +36,20 @@ if TYPE_CHECKING:
 _MAX_RETRIES, _RETRY_DELAY = 2, 5.0
 _RETRY_SECONDS = 60.0
 """No retry starts later than this after the first attempt, because a query that times out can take minutes."""
+
+MEMBER_FILES = "MEMBER-FILES"
+
+_OUT_OF_MEMORY = re.compile(r"memory exhausted|out of memory|cannot allocate memory|failed to map segment", re.I)
+"""The messages of ovsdb-tool and of the dynamic loader at the memory limit that ovnswap sets for the check."""
+
+CLIENT_PORTS = "CLIENT-PORTS"
+
+NORTHD = "NORTHD"
+
+RECHECK_SECONDS, POLL_SECONDS = 30.0, 5.0
+"""After an election of sb, no instance is active until one has reconnected, with a back-off of up to 8 s."""
+
+_PAUSED = "Status: paused"
 
 
 def verify_cluster(executor: KubernetesExecutor, accepted: tuple[Acceptance, ...], *, canary: bool) -> list[Check]:
@@ -80,3 +105,99 @@ def _count_attempts(executor: KubernetesExecutor) -> Iterator[int]:
 def _mark_unread_logs(finding: Check) -> Check:
     """Mark the finding about logs that could not be read. That query has already been retried."""
     return mark_failed_queries(finding, finding.evidence) if finding.id == LOGS_NOT_READ else finding
+
+
+def report_skipped_files() -> Check:
+    why = "the run in progress checks the files too, and would have to wait for this check"
+    return report_not_checked(MEMBER_FILES, "database files", why, "rerun this command after the run")
+
+
+def report_member_files(view: ClusterView) -> list[Check]:
+    """Summarize the file checks in ``view``. The finding ``file-check-failed`` reports each damaged file."""
+    files = [(database, view.name_at(host)) for database in DATABASES for host in health.member_hosts(view, database)]
+    if not all(health.members(view, database) for database in DATABASES):
+        return [report_not_checked(MEMBER_FILES, "database files", "the members are unknown")]
+    if unchecked := sorted({node for database, node in files if not _has_result(view, database, node)}):
+        why = f"the server is not healthy, or the check did not finish: see {FILE_NOT_VERIFIED}"
+        check = report_not_checked(MEMBER_FILES, f"database files on {join_names(unchecked)}", why)
+        return [mark_failed_queries(check, _list_query_errors(view))]
+    if any(get_file_damage(report.status) for report in view.reports):
+        return []
+    members = count_noun(len({node for _, node in files}), "member")
+    return [Check(MEMBER_FILES, OK, f"ovsdb-tool check-cluster accepts the nb and sb files of {members}")]
+
+
+def _list_query_errors(view: ClusterView) -> list[str]:
+    """Return the errors of the file checks, except those that the operator has accepted.
+
+    A lack of memory is left out too. Such a file needs a helper pod, which a read-only command may not create.
+    """
+    return [
+        symptom.line
+        for symptom in view.symptoms
+        if symptom.kind is SymptomKind.UNVERIFIED_FILE
+        and not _OUT_OF_MEMORY.search(symptom.line)
+        and Acceptance(FILE_NOT_VERIFIED, symptom.node) not in view.accepted
+    ]
+
+
+def _has_result(view: ClusterView, database: Database, node: str) -> bool:
+    """Check whether the file was found to be intact or damaged. Only the files of healthy members are read."""
+    report = view.report(database, node)
+    if report is None or report.status is None or not report.status.is_member:
+        return False
+    if report.status.storage not in (None, "ok"):
+        return bool(get_file_damage(report.status))
+    unverified = (symptom for symptom in view.symptoms if symptom.kind is SymptomKind.UNVERIFIED_FILE)
+    return all((symptom.database, symptom.node) != (database.value, node) for symptom in unverified)
+
+
+def report_client_ports(view: ClusterView) -> list[Check]:
+    """Summarize the probes in ``view``. The finding ``client-port-blocked`` reports each blocked port."""
+    if any(probe.state is PortState.BLOCKED for probe in view.port_probes):
+        return []
+    members = health.all_member_hosts(view)
+    if len(members) < 2:
+        return [report_not_checked(CLIENT_PORTS, "client ports", "the check needs the pod of a second member")]
+    unchecked = members - {probe.target for probe in view.port_probes}
+    unchecked |= {probe.target for probe in view.port_probes if probe.state is PortState.UNKNOWN}
+    if unchecked:
+        names = join_names(sorted(map(view.name_at, unchecked)))
+        why = "a server is not healthy, or the check could not run in another member's pod"
+        return [report_not_checked(CLIENT_PORTS, f"client ports of {names}", why)]
+    return [Check(CLIENT_PORTS, OK, f"{count_noun(len(members), 'member')} accept connections from each other's pods")]
+
+
+def verify_northd(view: ClusterView, executor: KubernetesExecutor) -> Check:
+    """Query every instance until one is active, for at most :data:`RECHECK_SECONDS`."""
+    nodes = sorted({pod.node for pod in view.pods_of(CENTRAL) if pod.active and pod.node})
+    if not nodes or any(view.leader(database) is None for database in DATABASES):
+        return report_not_checked(NORTHD, "ovn-northd", "it cannot be active while a database has no leader")
+    deadline = executor.now() + RECHECK_SECONDS
+    while True:
+        replies = {}
+        for node in nodes:
+            replies[node] = executor.control_northd(node, "status")
+            if ACTIVE_STATUS in replies[node].text:
+                return Check(NORTHD, OK, f"ovn-northd is active on {node}")
+        if executor.now() >= deadline:
+            return _report_inactive(view, replies)
+        executor.sleep(POLL_SECONDS)
+
+
+def _report_inactive(view: ClusterView, replies: dict[str, Reply]) -> Check:
+    # The active instance does not respond while it recomputes a large sb.
+    if unknown := [node for node, reply in replies.items() if STATUS_PREFIX not in reply.text]:
+        error = clean(replies[unknown[0]].text[:200]) or "no response"
+        why = f"no other instance is active, and the query failed on {join_names(unknown)}: {error}"
+        todo = "rerun this command, because the instance may be busy; ovnswap verify --canary shows whether it works"
+        check = report_not_checked(NORTHD, "ovn-northd", why, todo)
+        return mark_failed_queries(check, [replies[node].text for node in unknown])
+    why = "no change in nb reaches sb, so new pods get no network"
+    if paused := [node for node, reply in replies.items() if _PAUSED in reply.text]:
+        commands = tuple(advice_commands.in_pod(view, node, "ovn-appctl -t ovn-northd resume") for node in paused)
+        seen = f"no ovn-northd is active, and it is paused on {join_names(paused)}"
+        return Check(NORTHD, REFUSED, seen, why, "resume it", commands)
+    commands = tuple(advice_commands.in_pod(view, node, "tail /var/log/ovn/ovn-northd.log") for node in replies)
+    todo = "check in the logs why no instance reaches the leader of sb (ovnswap explain no-northd)"
+    return Check(NORTHD, REFUSED, "no ovn-northd is active: all instances are on standby", why, todo, commands)

@@ -8,14 +8,15 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, backup_file, health
-from harness.cluster.backups.loading import has_ovsdb_tool, read_records
-from harness.cluster.backups.repair import diagnose_loading
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health
+from harness.cluster.backups import backup_file
+from harness.cluster.backups.loading import diagnose_loading, has_ovsdb_tool, read_records
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
-from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.reversible import MEMBERSHIP_VERBS
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb
 from harness.cluster.run_record import ABORTED, CONTINUED, RunRecord
-from harness.operations._unfinished_runs import (
+from harness.operations.history import describe_run
+from harness.operations.incomplete_change import unfinished_change
+from harness.operations.unfinished_runs import (
     RunState,
     classify_run,
     classify_without_plan,
@@ -23,7 +24,6 @@ from harness.operations._unfinished_runs import (
     list_member_names,
     resume_advice,
 )
-from harness.operations.history import describe_run, unfinished_change
 from harness.report.status import IncompleteChange
 from harness.util.phrases import join_names
 from harness.util.quoting import clean, quote_path

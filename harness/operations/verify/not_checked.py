@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from harness.cluster.exec_errors import is_forbidden
+from harness.cluster.failed_queries import is_forbidden
 from harness.cluster.preflight import REFUSED, WARN, Check, Omission
 from harness.util.phrases import join_names
 

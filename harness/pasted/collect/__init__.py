@@ -16,8 +16,8 @@ from datetime import datetime
 from importlib import resources
 
 from harness.errors import BadInput
-from harness.pasted._collections import HEADER_START, unwrap
-from harness.pasted._node_output import update_checksums
+from harness.pasted.node_output import update_checksums
+from harness.pasted.unwrap import HEADER_START, unwrap
 from harness.util.terminal_text import decode_lenient
 
 VERSION = 1

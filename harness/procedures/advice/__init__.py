@@ -1,1 +1,1 @@
-"""The parts from which :mod:`harness.procedures.remedies` builds a suggested fix."""
+"""The search for a suggested fix, called a remedy here, for each problem in a cluster. Start with ``search.py``."""

@@ -1,23 +1,25 @@
-"""The fixes that follow directly from the cluster's state, which :mod:`.search` tries before any candidate plan."""
+"""The fixes that follow directly from the cluster's state, which :mod:`.search` tries before any candidate plan.
+
+If no run record describes an incomplete membership change, the change is inferred from the cluster alone.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
-from harness.cluster import DATABASES, Database, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
+from harness.cluster.addresses import split_list
 from harness.cluster.preflight import Check, CopyRecovery, FileComparison, UnreadCopies
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.procedures.advice import plan_advice, remaining_change
-from harness.procedures.advice.candidates import (
-    OPTION_VARIANTS,
-    CandidatePlans,
-    find_affected_nodes,
-)
+from harness.cluster.saved_fields import has_temporary_min_ready
+from harness.procedures.advice import candidates
+from harness.procedures.advice.candidates import OPTION_VARIANTS, CandidatePlans, find_affected_nodes
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.advice.returning_members import ask_for_files, find_doubtful_hosts
 from harness.procedures.diagnosis import node_lists
-from harness.procedures.diagnosis.unread_copies import give_up_copy
-from harness.procedures.plan import Plan
+from harness.procedures.diagnosis.unread_files import give_up_copy
+from harness.procedures.plan import Plan, find_write_clients
 from harness.procedures.request import PlanRequest
 from harness.util.phrases import join_names
 from harness.util.quoting import word
@@ -68,7 +70,7 @@ class DirectFixes:
         plans = self._plans.with_accepted(accepted)
         for request in plans.list_removal_candidates(copies.nodes[0]):
             if isinstance(plan := plans.build(request), Plan) and not plan.refusals:
-                replacement = plan_advice.recommend_plan(self._view, request, plan).text
+                replacement = candidates.recommend_plan(self._view, request, plan).text
                 options = " ".join(acceptance.option for acceptance in accepted)
                 condition = "if it is permanently lost" if len(accepted) == 1 else "if all of them are permanently lost"
                 return Remedy(f"{copies.start} again; {condition}, give up the unread data and {replacement} {options}")
@@ -95,7 +97,7 @@ class DirectFixes:
         """Return the fix for a rollout that an ovnswap run paused without leaving a run record, or None."""
         if self._has_unfinished_run or not node_lists.is_rollout_controlled(self._view):
             return None
-        remaining = remaining_change.find_remaining_change(self._view, self._plans.is_allowed)
+        remaining = find_remaining_change(self._view, self._plans.is_allowed)
         if remaining is None:
             return None
         return Remedy(
@@ -205,3 +207,83 @@ class DirectFixes:
             "maxUnavailable (the rollout is stalled while a node is down)"
         )
         return Remedy(todo, node_lists.unblock_rollout_commands(self._view, stalled))
+
+
+def find_remaining_change(view: ClusterView, is_allowed: Callable[[PlanRequest], bool]) -> PlanRequest | None:
+    """Infer the request of an incomplete membership change that has no run record.
+
+    Return None if no plan that completes the change passes its checks. The previous membership is read from
+    OVN_DB_IPS of the DaemonSets, because plans update that value last.
+    """
+    old, new = _infer_departing_and_joining(view)
+    if len(old) > 1 or len(new) > 1 or not (old or new):
+        return None
+    if (
+        old
+        and not _is_listed_last_by_plan(view, old[0], new)
+        and _may_be_mistake(view, old[0], has_successor=bool(new))
+    ):
+        return None
+    node, spare, *_ = (*old, *new, "")
+    request = PlanRequest(ProcedureName.GUARDED, "replace" if spare else "remove" if old else "add", node, spare)
+    return next(
+        (candidate for candidate in (request, replace(request, accept_stall=True)) if is_allowed(candidate)),
+        None,
+    )
+
+
+def _infer_departing_and_joining(view: ClusterView) -> tuple[list[str], list[str]]:
+    """Return the names of the nodes that have begun to leave or join since the DaemonSets were last updated."""
+    daemonset_values = (
+        workload.env.get("OVN_DB_IPS", "") for workload in view.workloads if workload.kind == "DaemonSet"
+    )
+    before = {host for listed in daemonset_values for host in split_list(listed)}
+    if not before:
+        return [], []
+    before = _apply_completed_changes(view, before)
+    # If NODE_IPS has only lost addresses while no plan controls the rollout, assume that it was edited manually.
+    current = [
+        {*view.node_ips} if {*view.node_ips} - before or _is_controlled_by_plan(view) else before,
+        {node.address for node in view.labelled()},
+    ]
+    current += [{*health.member_hosts(view, database)} for database in DATABASES]
+    old, new = (
+        [*map(view.name_at, hosts)] for hosts in (before - set.intersection(*current), set.union(*current) - before)
+    )
+    if not old and view.node_ips and _is_listed_last_by_plan(view, last := view.name_at(view.node_ips[-1]), new):
+        old = [last]
+    return old, new
+
+
+def _is_controlled_by_plan(view: ClusterView) -> bool:
+    central = view.workload(CENTRAL)
+    return central is not None and has_temporary_min_ready(central)
+
+
+def _is_listed_last_by_plan(view: ClusterView, name: str, new: list[str]) -> bool:
+    """Return whether a plan has put ``name`` after the ``new`` node, as a replacement does with the old node."""
+    return _is_controlled_by_plan(view) and len(new) == 1 and [*map(view.name_at, view.node_ips[-2:])] == [*new, name]
+
+
+def _apply_completed_changes(view: ClusterView, listed: set[str]) -> set[str]:
+    """Return the DaemonSets' addresses ``listed``, updated with the earlier changes that deferred their restart.
+
+    Such a change is complete in all other lists. If those lists all agree, it is the latest change and is not applied.
+    """
+    others = [{*view.node_ips}, {node.address for node in view.labelled()}]
+    others += [{*health.member_hosts(view, database)} for database in DATABASES]
+    others += [{*split_list(pod.env["NODE_IPS"])} for pod in view.pods_of(CENTRAL) if "NODE_IPS" in pod.env]
+    others += [{*split_list(client.env["OVN_DB_IPS"])} for client in find_write_clients(view)]
+    everywhere, anywhere = set.intersection(*others), set.union(*others)
+    return listed if everywhere == anywhere else (listed & anywhere) | everywhere
+
+
+def _may_be_mistake(view: ClusterView, name: str, *, has_successor: bool) -> bool:
+    """Check whether a Ready, listed member only seems to be leaving, because of a single kick or a missing label."""
+    node = view.node(name)
+    if node is None or not node.ready or node.address not in view.node_ips:
+        return False
+    memberships = [node.address in health.member_hosts(view, database) for database in DATABASES]
+    if node in view.labelled():
+        return any(memberships)
+    return all(memberships) and not has_successor

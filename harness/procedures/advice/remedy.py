@@ -1,4 +1,4 @@
-"""A suggested fix as data. :mod:`harness.procedures.remedies` combines these values, and fills ``Check.todo`` last."""
+"""A suggested fix as data. ``search.py`` combines these values, and fills ``Check.todo`` last."""
 
 from __future__ import annotations
 

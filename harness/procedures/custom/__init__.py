@@ -1,1 +1,1 @@
-"""Support for a user's own procedure: its own steps, and resuming it."""
+"""Support for a user's own procedure: loading and checking it, tracking its own steps, and resuming it."""

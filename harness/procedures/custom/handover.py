@@ -13,13 +13,13 @@ from harness.errors import NothingToDo, OvnswapError, Refused
 from harness.procedures import steps
 from harness.procedures.custom.own_steps import (
     RETIREMENT_STEPS,
+    PendingSteps,
     find_end_of_change,
     find_own_steps,
     is_membership_step,
 )
-from harness.procedures.custom.pending_steps import PendingSteps
+from harness.procedures.custom.python_procedure import ProcedureError
 from harness.procedures.plan import HANDOVER, Plan
-from harness.procedures.python_procedure import ProcedureError
 from harness.procedures.steps import Step
 
 _WAITS = (steps.AwaitClients, steps.RolloutStatus, steps.AwaitInOrder)

@@ -1,12 +1,25 @@
-"""Separate the author's own steps in a user's plan from the steps that change the members."""
+"""Separate the author's own steps from those that change the members, and track which of them have not run yet.
+
+The cluster's state does not show whether such a step has run. A pending step is only compared with the steps of a new
+plan, and is never run. A pending command has no arguments, so a run record cannot supply a program.
+"""
 
 from __future__ import annotations
 
+import json
+import re
+from collections import Counter
+from dataclasses import dataclass, replace
+
 from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.run_record import RunRecord
+from harness.errors import StepFailed
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.steps import Step
+from harness.procedures.steps import RunCommand, Sleep, Step, from_dict
+from harness.procedures.steps.arguments import normalize_arguments
+from harness.util.quoting import clean
 
 _MEMBERSHIP_STEPS = (
     *(steps.AwaitInOrder, steps.AwaitNotReady, steps.AwaitPodOn, steps.AwaitVoter, steps.CheckStatus),
@@ -24,6 +37,9 @@ RETIREMENT_STEPS = (
     *(steps.ForgetNode, steps.RemoveChassis, steps.StopMachine),
 )
 """The steps that retire a node. They are safe for the old node once it is no longer a member."""
+
+_NO_PROGRAM = ("false",)
+_MAX_NAMED_STEPS = 10
 
 
 def is_membership_step(step: Step, view: ClusterView) -> bool:
@@ -78,3 +94,115 @@ def _is_independent(step: Step, plan: Plan) -> bool:
 
 def list_commands(plan: Plan) -> list[steps.RunCommand]:
     return [step for step in plan.steps if isinstance(step, steps.RunCommand)]
+
+
+class StepsNotRun(StepFailed):
+    """The run has ended, but some of the author's steps were not in its plan."""
+
+
+@dataclass(frozen=True, slots=True)
+class PendingSteps:
+    """The own steps that an unfinished run has left.
+
+    ``is_known`` is false if the run did not record them, like an exported script.
+    ``is_cleaned_up`` means that an abort has run the cleanup steps, so the finished steps must run again.
+    """
+
+    steps: tuple[Step, ...] = ()
+    is_known: bool = True
+    is_cleaned_up: bool = False
+
+    @classmethod
+    def from_record(cls, record: RunRecord) -> PendingSteps:
+        return cls(tuple(map(_parse_step, record.pending_steps)), bool(record.steps_from), record.is_cleaned_up)
+
+    def serialize(self) -> tuple[str, ...]:
+        return tuple(map(_serialize_step, self.steps))
+
+    def describe(self) -> str:
+        titles = [clean(step.title) for step in self.steps[:_MAX_NAMED_STEPS]]
+        if len(self.steps) > len(titles):
+            titles.append(f"and {len(self.steps) - len(titles)} more")
+        return "; ".join(titles)
+
+    def select_cleanup(self) -> PendingSteps:
+        return replace(self, steps=tuple(step for step in self.steps if isinstance(step, RunCommand) and step.cleanup))
+
+    def match(self, plan: Plan, view: ClusterView, old_name: str = "") -> tuple[int, tuple[Step, ...]]:
+        """Return the index of the first pending step in ``plan``, and the pending steps that the plan lacks.
+
+        ``old_name`` is the old node's name, if ``plan`` knows only its address.
+        """
+        unmatched = Counter(_identify(step, plan, old_name) for step in self.steps)
+        first = len(plan.steps)
+        for index, step in reversed(find_own_steps(plan, view).items()):
+            if unmatched[key := _identify(step, plan, old_name)]:
+                unmatched[key] -= 1
+                first = index
+        missing = []
+        for step in self.steps:
+            if unmatched[key := _identify(step, plan, old_name)]:
+                unmatched[key] -= 1
+                missing.append(step)
+        return first, tuple(missing)
+
+    def has_work(self, view: ClusterView) -> bool:
+        """Return whether any of the steps would still have an effect."""
+        for step in self.steps:
+            is_node_deleted = hasattr(step, "node") and view.node(step.node) is None
+            if not (is_node_deleted or isinstance(step, Sleep) or step.satisfied(view)):
+                return True
+        return False
+
+
+class StepTracker:
+    """The pending steps of one run of ``plan``, including the ``earlier`` ones that the plan lacks."""
+
+    def __init__(self, plan: Plan, view: ClusterView, earlier: PendingSteps | None) -> None:
+        self._plan = plan
+        self._own = find_own_steps(plan, view)
+        self._missing = earlier.match(plan, view)[1] if earlier is not None else ()
+
+    @property
+    def pending(self) -> PendingSteps:
+        return PendingSteps((*self._missing, *self._own.values()))
+
+    def finish(self, number: int) -> bool:
+        """Record that step ``number`` is done. Return whether it was pending."""
+        return self._own.pop(number - 1, None) is not None
+
+    def check_end(self, view: ClusterView) -> StepsNotRun | None:
+        """Return the error for a plan that has run to its end, if steps of an earlier plan are still pending."""
+        if not self.pending.has_work(view):
+            return None
+        handover = self._plan.handover
+        return StepsNotRun(
+            f"the members are final, but these steps were not run: {self.pending.describe()}",
+            why=handover.why if handover is not None and handover.evidence else "the resumed plan does not have them",
+            todo="make the procedure return these steps in every state of the change, with the same titles and values",
+        )
+
+
+def _identify(step: Step, plan: Plan, old_name: str) -> str:
+    """Return a key for ``step`` that stays the same if the old node's Node is deleted, and its address names it."""
+    text = _serialize_step(step)
+    if plan.old is None:
+        return text
+    return re.sub(rf"(?<![-.\w]){re.escape(old_name or plan.old.node)}(?![-\w])", plan.old.address, text)
+
+
+def _serialize_step(step: Step) -> str:
+    data = {"title": step.name, "cleanup": step.cleanup} if isinstance(step, RunCommand) else step.as_dict()
+    return json.dumps(data, ensure_ascii=False, separators=(",", ":"))
+
+
+def _parse_step(text: str) -> Step:
+    """Parse an entry of a run record. An invalid entry stays pending, because it does not show that a step has run."""
+    try:
+        data = json.loads(text)
+        if "title" in data:
+            return RunCommand(data["title"], _NO_PROGRAM, cleanup=data["cleanup"])
+        normalize_arguments(step := from_dict(data))
+    except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
+        return RunCommand("a step whose record is invalid", _NO_PROGRAM)
+    return replace(step, arguments=_NO_PROGRAM) if isinstance(step, RunCommand) else step

@@ -11,10 +11,10 @@ from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import guarded
 from harness.procedures.custom.handover import hand_over
+from harness.procedures.custom.python_procedure import infer_verb
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.python_procedure import infer_verb
 
 
 def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:

@@ -2,7 +2,7 @@
 
 A condition is a kind of problem, and a finding is one occurrence of it. Start with :func:`findings` below and with
 ``base.py``, which defines both. The conditions are in ``conditions``, and ``manual/findings.md`` has the text for
-``ovnswap explain``. If fixing a finding needs a plan, :mod:`harness.procedures.remedies` adds the suggested fix. The
+``ovnswap explain``. If fixing a finding needs a plan, :mod:`harness.procedures.advice` adds the suggested fix. The
 tests are in ``tests/unit/procedures/diagnosis``.
 """
 
@@ -21,7 +21,7 @@ def findings(view: ClusterView, files: Files | None = None) -> tuple[Check, ...]
     """Return all findings for ``view``, blocking findings first. The result is empty for a healthy cluster.
 
     If fixing a finding needs a plan, the finding has no suggested fix yet.
-    :func:`harness.procedures.remedies.diagnose` adds it. ``files`` contains the inspected database directories, by
+    :func:`harness.procedures.advice.search.diagnose` adds it. ``files`` contains the inspected database directories, by
     node.
     """
     if (overriding := find_overriding_finding(view)) is not None:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod
 from harness.cluster.addresses import is_ip
 from harness.procedures.diagnosis.servers import pods_are_listed
-from harness.procedures.steps import command_lines
+from harness.procedures.steps import DeletePod, Step, command_lines
 from harness.util.quoting import Expression, clean, restrict_to_node, word
 
 DIRECTORY_IN_POD = "/etc/ovn"
@@ -132,3 +132,12 @@ def wait_for_member(view: ClusterView, database: Database, host: str) -> str:
         f"{query_status(view, database, where)}  # repeat until Servers: "
         f"lists {host} with the same match_index as the others"
     )
+
+
+def format_commands(view: ClusterView, step: Step) -> tuple[str, ...]:
+    """Return the commands of ``step``. They do not wait for a pod on a NotReady node, which stays Terminating."""
+    if isinstance(step, DeletePod):
+        node, pod = view.node(step.node), view.central_pod(step.node)
+        if node is not None and pod is not None and not node.ready:
+            return (f"kubectl delete pod -n {word(view.namespace)} {word(pod.name)} --wait=false",)
+    return step.commands(view)

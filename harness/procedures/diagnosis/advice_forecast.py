@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
 from harness.cluster.forecast import Forecast, Standing
-from harness.cluster.other_containers import have_same_addresses
-from harness.cluster.rollout_state import RolloutState
+from harness.cluster.rollouts import RolloutState
+from harness.cluster.workload_fields import have_same_addresses
 from harness.procedures.plan import StepForecast, forecast_steps
 from harness.procedures.steps import DeletePod, Label, ResumeRollout, RolloutStatus, Scale, SetEnv, Step, StopCentral
 from harness.procedures.steps.rollout_forecast import update_rollout

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from harness.cluster import CENTRAL, ClusterView, Database, MemberStatus, Report, health
 from harness.cluster.forecast import Standing
 from harness.procedures.diagnosis.conditions.access import is_heard_by_leader
-from harness.procedures.diagnosis.conditions.majority import LeaderlessReason, diagnose_leaderless
+from harness.procedures.diagnosis.conditions.quorum import LeaderlessReason, diagnose_leaderless
 from harness.procedures.diagnosis.servers import configured_servers, is_missing_from_input
 
 

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, Pod, health, placement
 from harness.cluster.addresses import split_list
+from harness.cluster.client_lists import can_defer
 from harness.cluster.health import majority
-from harness.cluster.ovs_restart.deferred_lists import can_defer
 from harness.cluster.saved_fields import has_temporary_min_ready
-from harness.procedures.diagnosis._step_commands import format_commands
+from harness.procedures.diagnosis.advice_commands import format_commands
 from harness.procedures.diagnosis.advice_forecast import (
     describe_stall,
     passes_forecast,

@@ -1,6 +1,6 @@
 """Preflight checks for plans, each with an ID, a verdict and a reason.
 
-A check includes a suggested fix only if the fix is manual. For the other checks, :mod:`harness.procedures.remedies`
+A check includes a suggested fix only if the fix is manual. For the other checks, :mod:`harness.procedures.advice`
 searches for a plan that fixes the problem.
 """
 
@@ -18,24 +18,22 @@ from harness.cluster import (
     MemberStatus,
     Node,
     Pod,
-    firewall,
+    client_ports,
     health,
     nb_leader,
     placement,
 )
 from harness.cluster.addresses import host_of, split_list
-from harness.cluster.ovs_restart.deferred_lists import can_defer, find_deferred
+from harness.cluster.client_lists import can_defer, find_deferred
+from harness.cluster.failed_queries import find_unqueried_voters
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check, UnresponsivePod
+from harness.cluster.problems import CHANGE_PENDING, HealthProblem
 from harness.cluster.running_releases import find_central_releases, find_deleting_release
-from harness.cluster.runs.symptom import CHANGE_PENDING, HealthProblem
-from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis import node_lists
-from harness.procedures.diagnosis._joiner_status import request_joiner_status
-from harness.procedures.diagnosis._release_warnings import find_release_warnings
-from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
-from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck
-from harness.procedures.diagnosis.upgrades import advise_upgrade
+from harness.procedures.diagnosis.conditions.access import advise_kubelet_restart
+from harness.procedures.diagnosis.releases import advise_upgrade, find_release_warnings
+from harness.procedures.diagnosis.stray_servers import find_joining_servers, is_stuck, request_joiner_status
 from harness.util.phrases import count_noun, join_names
 
 
@@ -118,7 +116,7 @@ def _leader_remediation(view: ClusterView, database: Database) -> str:
         return (
             "wait for the pending change to finish, then try again; ovnswap status shows which server it is waiting for"
         )
-    reach = f"check that the members can reach each other on {firewall.ALL_PORTS}"
+    reach = f"check that the members can reach each other on {client_ports.ALL_PORTS}"
     return f"wait ten seconds, then check the status again; if the problem persists, {reach}"
 
 
@@ -191,7 +189,7 @@ def _advise_on_unresponsive_member(view: ClusterView, database: Database, host: 
             "the server stopped responding only recently and may be restarting"
         )
     runs = pod is not None and pod.phase == "Running" and not pod.reason
-    reach = f"check that {view.name_at(host)} and the other members can reach each other on {firewall.ALL_PORTS}"
+    reach = f"check that {view.name_at(host)} and the other members can reach each other on {client_ports.ALL_PORTS}"
     preamble = f"its pod is running, so {reach}; if they can and the server is still unresponsive,"
     return Remedy(f"{preamble} restart that pod", kind=UnresponsivePod(preamble)) if runs else Remedy("")
 
@@ -202,7 +200,7 @@ def _advise_on_lagging_member(view: ClusterView, database: Database, host: str, 
     if leader is not None and answer.server_id[:4] not in [entry.sid4 for entry in leader[1].servers]:
         return ""  # Another server has replaced this one.
     elections = answer.term - leader[1].term if leader is not None and not answer.has_leader else 0
-    reach = f"check that {host} and the other members can reach each other on {firewall.ALL_PORTS}"
+    reach = f"check that {host} and the other members can reach each other on {client_ports.ALL_PORTS}"
     if elections > MAX_TERM_GAP:
         return f"{reach}; the server appears to be partitioned, because its term is {elections} ahead of the leader's"
     is_alone = answer.role == "candidate" or "disconnected" in answer.status

@@ -2,6 +2,8 @@
 
 These include joining servers, members without a node, nodes that run ovn-central without being members, kicked servers,
 and servers of another cluster.
+
+Advice asks for the status of a joining server before it tells the operator to wait for that server.
 """
 
 from __future__ import annotations
@@ -18,14 +20,15 @@ from harness.cluster import (
     Node,
     NodeFiles,
     Pod,
-    firewall,
+    client_ports,
     health,
 )
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import Advice
 from harness.cluster.raft_status import has_no_cluster
-from harness.procedures.advice.remedy import Remedy
-from harness.procedures.diagnosis import advice_commands, unread_copies
+from harness.procedures.advice.remedy import Remedy, request_output
+from harness.procedures.diagnosis import advice_commands, unread_files
+from harness.procedures.diagnosis.advice_commands import query_status
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers, describe_last_contact
 from harness.util.quoting import word
@@ -130,7 +133,7 @@ def connectivity_advice(view: ClusterView, database: Database, joiner: JoiningSe
     remotes = joiner.status.remotes if joiner.status is not None else ()
     host = host_of(pair[1].address) if pair is not None else next(iter((*running, *map(host_of, remotes))), "")
     opened = f"timeout 5 bash -c {word(f'</dev/tcp/{host}/{database.raft_port} && echo open')}"
-    todo = f"in the firewalls, allow {firewall.describe_rules(joiner.node)}. The server then joins "
+    todo = f"in the firewalls, allow {client_ports.describe_rules(joiner.node)}. The server then joins "
     todo += 'automatically. If the first command prints "open", the port is reachable, so check the log for '
     todo += "certificate errors"
     commands = (
@@ -265,7 +268,7 @@ def find_possible_holders(view: ClusterView, database: Database, files: Files) -
     LAST-COPY condition.
     """
     unread = (node for node in missing_members(view, database) if not _is_known(view, database, files.get(node.name)))
-    return [node for node in unread if not unread_copies.is_ruled_out(view, database, node)]
+    return [node for node in unread if not unread_files.is_ruled_out(view, database, node)]
 
 
 def _is_known(view: ClusterView, database: Database, files: NodeFiles | None) -> bool:
@@ -334,3 +337,19 @@ def _is_listed_by_client(view: ClusterView, host: str) -> bool:
     if not (view.knows(Fact.CLIENTS) and view.knows(Fact.NODES)):
         return False
     return any(host in split_list(workload.env.get("OVN_DB_IPS", "")) for workload in view.workloads)
+
+
+def request_joiner_status(view: ClusterView, database: Database, joiner: JoiningServer) -> Remedy | None:
+    """Return the fix that adds the status of ``joiner`` to pasted input.
+
+    Return None if the input has that status, or if the pod is not running and so cannot be queried.
+
+    The leader also reports that it is adding a server whose file belongs to another cluster, and which can never join.
+    Only the server's own status shows its cluster ID.
+    """
+    pod = view.central_pod(joiner.node)
+    is_running = pod is not None and pod.phase == "Running" and not pod.reason
+    if not (view.from_input and is_running and view.report(database, joiner.node) is None):
+        return None
+    command = query_status(view, database, joiner.node)
+    return request_output((command,), ", to check whether the server can join this cluster")

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, ClusterView, Workload, saved_fields
+from harness.cluster.client_lists import is_unused
 from harness.cluster.kube_objects import canonical_address
-from harness.cluster.ovs_restart.unused_lists import is_unused
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.rollout_order import BRAKE

@@ -1,4 +1,7 @@
-"""Decide whether a plan may run, based on the cluster's findings and the plan's quorum forecast."""
+"""Decide whether a plan may run, based on the cluster's findings and the plan's quorum forecast.
+
+This module also lists the preflight checks whose result depends on a plan's steps, and not only on the cluster.
+"""
 
 from __future__ import annotations
 
@@ -6,22 +9,17 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, placement
-from harness.cluster.preflight import REFUSED, WARN, Advice, Check
+from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.procedures import diagnosis
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions import (
-    client_ports,
-    nb_leader,
-    non_members,
-    size,
-    stale_input,
-    symptoms,
-    tls,
-)
+from harness.procedures.diagnosis.conditions import clients, non_members, pasted_input, quorum, size, symptoms, tls
 from harness.procedures.diagnosis.conditions.logged_faults import detect_plan_warnings
-from harness.procedures.diagnosis.start_script_checks import check_leader_lookup, check_readiness_after_kick
+from harness.procedures.diagnosis.releases import (
+    check_leader_lookup,
+    check_readiness_after_kick,
+    detect_unfinished_upgrade,
+)
 from harness.procedures.diagnosis.unread_files import check_readable
-from harness.procedures.diagnosis.upgrades import detect_unfinished_upgrade
 from harness.procedures.plan import Plan, StepForecast, Target
 from harness.procedures.planning.assumptions import check_assumptions
 from harness.procedures.steps import ClearFiles, ForgetNode, KeepPodForLast, Label, Unlabel
@@ -33,6 +31,17 @@ MENDED, NO_ORDER, QUORUM_FORECAST = "MENDED", "NO-ORDER", "Q-PLAN"
 ``MENDED`` warns that the plan also reconciles an earlier, incomplete change. ``NO-ORDER`` means that no sequence of
 commands reaches the requested membership. ``Q-PLAN`` is the quorum forecast of the plan's steps.
 """
+
+SIMULATION, STALL, STEP_ADDRESS, FILES_KEPT = "SIMULATION", "STALL", "STEP-ADDRESS", "FILES-KEPT"
+"""The IDs of the checks that a user's plan gets before it starts.
+
+``STALL`` is a warning that records ``--accept-stall`` in a saved plan.
+"""
+
+_REPEATED_IDS = (QUORUM_FORECAST, SIMULATION, STALL, STEP_ADDRESS, FILES_KEPT)
+"""The checks that need only the steps and the cluster, so that they can be repeated for a saved plan."""
+_ORDER_DEPENDENT_IDS = ("Q-ROLL", "Q-STRICT", "FIRST", "VERSION")
+"""The checks of the guarded plan whose success says nothing about other steps."""
 
 
 def validate_plan(
@@ -69,14 +78,14 @@ def validate_plan(
     if not deletes_node:
         checks += check_reserved_label(view, plan)
     checks += check_readiness_after_kick(view, plan.steps)
-    checks += stale_input.detect_unrecognized_input.detect(view)
+    checks += pasted_input.detect_unrecognized_input.detect(view)
     checks += symptoms.detect_warnings(view)
-    checks += client_ports.detect_unchecked_ports.detect(view)
+    checks += clients.detect_unchecked_ports.detect(view)
     checks += size.detect_warnings(view)
     checks += detect_unfinished_upgrade.detect(view)
     checks += detect_plan_warnings(view, [finding.check for finding in findings])
     checks += check_assumptions(view, plan)
-    checks += [replace(check, verdict=WARN) for check in nb_leader.detect_unlisted_nb_leader.detect(view)]
+    checks += [replace(check, verdict=WARN) for check in quorum.detect_unlisted_nb_leader.detect(view)]
     checked = replace(plan, checks=(*checks, *(finding.check for finding in findings)))
     return (
         checked
@@ -199,3 +208,15 @@ def check_quorum_forecast(rows: Iterable[StepForecast], *, accept_stall: bool = 
                 todo = version_advice if isinstance(row.step, KeepPodForLast) else ""
                 return [Check(QUORUM_FORECAST, REFUSED, seen, why, todo, databases=(database,))]
     return []
+
+
+def applies_to_other_steps(check: Check) -> bool:
+    """Return whether the result of ``check`` remains valid if the steps of its plan are replaced."""
+    if check.verdict == OK:
+        return check.id not in (*_REPEATED_IDS, *_ORDER_DEPENDENT_IDS)
+    return check.id != STALL
+
+
+def find_permanent_refusals(saved_plan: Plan) -> tuple[Check, ...]:
+    """Return the refusals that keep blocking a saved plan, because ovnswap cannot repeat those checks."""
+    return tuple(check for check in saved_plan.refusals if check.id not in _REPEATED_IDS)

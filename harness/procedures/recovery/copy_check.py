@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from harness.cluster import Database, DatabaseCopy
-from harness.cluster.database_copy import copies_ahead, describe_copies, rank_copies, was_replaced
-from harness.cluster.divergence import may_lack_entries
+from harness.cluster.database_copy import copies_ahead, describe_copies, may_lack_entries, rank_copies, was_replaced
 from harness.procedures.recovery.decisions import CopySelection, Decision
-from harness.procedures.recovery.facts import RecoveryFacts
+from harness.procedures.recovery.facts import RecoveryFacts, copy_choice_error
 from harness.procedures.recovery.losses import has_writes_since_recovery
-from harness.procedures.recovery.questions import copy_choice_error
 from harness.util.quoting import word
 
 

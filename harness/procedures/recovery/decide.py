@@ -1,20 +1,36 @@
-"""Decide which kind of recovery the facts call for. The order of the cases matters, and is defined only here."""
+"""Decide which kind of recovery the facts call for. The order of the cases matters, and is defined only here.
+
+The source node of a rebuild starts first. If it was kicked from the other database, it would crash-loop with its old
+file of that database, and bootstrap a second cluster without one. The recovery must then rebuild both databases,
+although one of them is not lost.
+
+A rebuild can also have been interrupted while other nodes still have the files of the cluster that it replaces.
+"""
 
 from __future__ import annotations
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy
+from dataclasses import replace
+
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
 from harness.cluster.addresses import is_ip
-from harness.cluster.database_copy import candidate_nodes, copies_ahead, unread_files
+from harness.cluster.database_copy import LAST_COPY, candidate_nodes, copies_ahead, unread_files
 from harness.errors import BadInput, NothingToDo
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.recovery import _kicked_source, _partial_rebuild
 from harness.procedures.recovery.decide_rebuild import decide_rebuild, decide_rebuild_from_file, decide_without_copy
 from harness.procedures.recovery.decide_rejoin import decide_with_leaders
 from harness.procedures.recovery.decide_restart import decide_restart, decide_start_of_other_members
-from harness.procedures.recovery.decisions import Decision
-from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_gone, is_stopped
+from harness.procedures.recovery.decisions import Decision, NewCluster
+from harness.procedures.recovery.facts import (
+    CopiesAhead,
+    RecoveryFacts,
+    ask_for_authoritative_copy,
+    copy_choice_error,
+    format_request,
+    is_gone,
+    is_stopped,
+    reject_foreign_copy,
+)
 from harness.procedures.recovery.losses import DatabaseLoss, assess_loss
-from harness.procedures.recovery.questions import ask_for_authoritative_copy, reject_foreign_copy
 from harness.procedures.recovery.refusals import check_chosen_files, refuse_leader_without_quorum, refuse_unread
 
 
@@ -40,7 +56,7 @@ def decide(facts: RecoveryFacts) -> Decision:
             return refusal
     if len(running) == len(DATABASES):
         return decide_with_leaders(facts, ahead)
-    running = [database for database in running if not _kicked_source.is_chosen_node_kicked(facts, database)]
+    running = [database for database in running if not is_chosen_node_kicked(facts, database)]
     return _decide_without_leader(facts, running, ahead)
 
 
@@ -96,16 +112,16 @@ def _decide_without_leader(facts: RecoveryFacts, running: list[Database], ahead:
     has_all_databases = len(assessed) == len(losses)
     if not has_all_databases and not unreadable:
         return decide_without_copy(facts, losses)
-    if _partial_rebuild.is_partly_rebuilt(facts):
+    if is_partly_rebuilt(facts):
         # A restart replaces no files, so the old cluster could regain quorum and serve clients beside the new one.
-        assessed = [_partial_rebuild.mark_lost_if_listed_nodes_lack_quorum(facts, loss) for loss in assessed]
+        assessed = [mark_lost_if_listed_nodes_lack_quorum(facts, loss) for loss in assessed]
     elif not _needs_rebuild(facts.view, assessed) and has_all_databases:
         return decide_start_of_other_members(facts) or decide_restart(facts, assessed)
     if unreadable:
         return unreadable
-    assessed = [_kicked_source.mark_lost_if_chosen_node_is_kicked(facts, loss) for loss in assessed]
+    assessed = [mark_lost_if_chosen_node_is_kicked(facts, loss) for loss in assessed]
     rebuild = decide_rebuild(facts, assessed, [database for database in ahead if database in running])
-    _kicked_source.require_choice_if_source_is_kicked(facts, rebuild.cluster, assessed)
+    require_choice_if_source_is_kicked(facts, rebuild.cluster, assessed)
     return rebuild
 
 
@@ -124,3 +140,75 @@ def _validate_gone(view: ClusterView, lost_nodes: tuple[str, ...]) -> None:
             f"--gone {unknown[0]}: node not found",
             todo=f"choose from {known}, or give the address if its Node object was deleted",
         )
+
+
+def is_chosen_node_kicked(facts: RecoveryFacts, database: Database, loss: DatabaseLoss | None = None) -> bool:
+    """Check whether the node that ``--copy`` names was kicked from ``database``. Pass ``loss`` if it has no leader."""
+    node = facts.view.node(facts.choice.node)
+    if node is None or facts.choice.file:
+        return False
+    return _was_kicked(facts, node, database, loss)
+
+
+def mark_lost_if_chosen_node_is_kicked(facts: RecoveryFacts, loss: DatabaseLoss) -> DatabaseLoss:
+    """Return ``loss``, marked for a rebuild if the node that ``--copy`` names was kicked from its database."""
+    return replace(loss, is_lost=True) if is_chosen_node_kicked(facts, loss.database, loss) else loss
+
+
+def require_choice_if_source_is_kicked(facts: RecoveryFacts, cluster: NewCluster, losses: list[DatabaseLoss]) -> None:
+    """Raise :class:`BadInput` if the planner has selected a kicked source node.
+
+    Only the operator may decide to replace a database that is not lost. ``losses`` are the databases without a leader.
+    """
+    if facts.choice.node:
+        return
+    source = cluster.source_node
+    rebuilt = {loss.database for loss in cluster.losses if loss.is_lost}
+    leaderless = {loss.database: loss for loss in losses}
+    for database in DATABASES:
+        if database not in rebuilt and _was_kicked(facts, source, database, leaderless.get(database)):
+            raise copy_choice_error(
+                f"{source.name} has the best copy of the lost database, but was kicked from {database}",
+                reason=f"its pod cannot start first unless {database} is rebuilt too",
+                remediation=f"rebuild both databases: ovnswap plan {format_request(facts.gone, source.name)}",
+            )
+
+
+def _was_kicked(facts: RecoveryFacts, node: Node, database: Database, loss: DatabaseLoss | None) -> bool:
+    """Check whether ``node`` has a file of the database's cluster, but is not one of its members."""
+    if loss is None:
+        cluster_id, hosts = facts.view.cluster_id(database), health.member_hosts(facts.view, database)
+    else:
+        cluster_id, hosts = loss.best.cluster_id, tuple(host for _, host in loss.best.members)
+    if node.address in hosts:
+        return False
+    return any(copy.node == node.name and copy.cluster_id == cluster_id for copy in facts.find_copies_in_use(database))
+
+
+def is_partly_rebuilt(facts: RecoveryFacts) -> bool:
+    """Check whether ovn-central is stopped, and a restart could start an old cluster beside its replacement."""
+    if not is_stopped(facts.view):
+        return False
+    in_use = [copy for copy in facts.copies if copy.members and not copy.is_kept]
+    single_members = [copy for copy in in_use if len(copy.members) == 1]
+    return any(_is_replaced_by(facts, old, new) for new in single_members for old in in_use)
+
+
+def _is_replaced_by(facts: RecoveryFacts, old: DatabaseCopy, new: DatabaseCopy) -> bool:
+    """Check whether a recovery has bootstrapped ``new`` from any copy of the cluster that ``old`` belongs to."""
+    if old.database is not new.database or old.cluster_id == new.cluster_id:
+        return False
+    sources = [copy for copy in facts.copies if copy.node == new.node and LAST_COPY in copy.name]
+    return any(source.database is old.database and source.cluster_id == old.cluster_id for source in sources)
+
+
+def mark_lost_if_listed_nodes_lack_quorum(facts: RecoveryFacts, loss: DatabaseLoss) -> DatabaseLoss:
+    """Return ``loss`` as lost if too few of its copies are on the nodes in NODE_IPS.
+
+    The interrupted rebuild has removed the other nodes from NODE_IPS, and does not start them even if they are back.
+    """
+    listed = {facts.view.name_at(host) for host in facts.view.node_ips}
+    holders = {copy.node for copy in loss.copies if not copy.is_kept}
+    if len(holders & listed) < loss.needed:
+        return replace(loss, is_lost=True)
+    return loss

@@ -7,16 +7,10 @@ from dataclasses import replace
 
 from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
 from harness.cluster.database_copy import rank_copies, was_replaced
-from harness.cluster.file_reading import database_for_file, is_standalone
+from harness.cluster.file_checks import database_for_file, is_standalone
 from harness.errors import BadInput
-from harness.procedures import recover_damaged
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import (
-    explain_missing_copy,
-    explain_uninspected_files,
-    needs_access_error,
-    recommend_apply,
-)
+from harness.procedures.recovery import damaged_files
 from harness.procedures.recovery.decisions import (
     CopySelection,
     CreateEmptySb,
@@ -38,8 +32,16 @@ from harness.procedures.recovery.facts import (
     is_uninspected,
 )
 from harness.procedures.recovery.losses import DatabaseLoss, find_unreachable_hosts
+from harness.procedures.recovery.missing_copies import (
+    StandaloneCopy,
+    advise_restore,
+    describe_standalone_copies,
+    explain_missing_copy,
+    explain_uninspected_files,
+    needs_access_error,
+    recommend_apply,
+)
 from harness.procedures.recovery.sources import choose_source_node, choose_sources
-from harness.procedures.recovery.standalone_copies import StandaloneCopy, advise_restore, describe_standalone_copies
 
 
 def decide_rebuild(facts: RecoveryFacts, assessed: list[DatabaseLoss], split: Iterable[Database]) -> Rebuild:
@@ -151,7 +153,7 @@ def decide_without_copy(
     view, gone = facts.view, facts.gone
     missing = [database for database, loss in losses.items() if loss is None]
     if missing == [Database.SB] and "/" not in facts.choice.argument:
-        unsearched = recover_damaged.find_unsearched_nodes(view, facts.files, gone)
+        unsearched = damaged_files.find_unsearched_nodes(view, facts.files, gone)
         if not unsearched:
             return _decide_empty_sb(facts, losses.get(Database.NB))
         if all((node := view.node(name)) and node.ready and not is_gone(node, gone) for name in unsearched):
@@ -174,7 +176,7 @@ def _decide_empty_sb(facts: RecoveryFacts, nb: DatabaseLoss | None) -> CreateEmp
     leader = view.leader(Database.NB)
     holders = [leader[0]] if leader is not None else [holder.node for holder in nb.copies] if nb else []
     first = facts.choice.node if facts.choice.node in holders else holders[0]
-    members = recover_damaged.list_members(view, lookup.find_node(view, first))
+    members = damaged_files.list_members(view, lookup.find_node(view, first))
     return CreateEmptySb((keep_cluster(facts, Database.NB, ()), discard_sb(facts)), members)
 
 
@@ -184,7 +186,7 @@ def arrange_cluster(
     """Determine the members of the rebuilt databases, and the old files that must be set aside."""
     view = facts.view
     dead = {host for loss in losses for _, host in loss.best.members if not is_host_ready(view, host)}
-    others = [node for node in recover_damaged.list_members(view, source_node) if node.address != source_node.address]
+    others = [node for node in damaged_files.list_members(view, source_node) if node.address != source_node.address]
     cluster = NewCluster(losses, source_node, sb_source, others, dead)
     set_aside = ((loss.database, node) for loss in losses for node in _find_old_files(facts, cluster, loss))
     return replace(cluster, set_aside=tuple(set_aside))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, MemberStatus, Node, health
 from harness.cluster.addresses import split_list
+from harness.cluster.client_lists import omit_deferrable
 from harness.cluster.database_copy import candidate_nodes
-from harness.cluster.ovs_restart.deferred_lists import omit_deferrable
 from harness.errors import NeedsOutput, NothingToDo
-from harness.procedures import recover_leftovers, steps
+from harness.procedures import steps
 from harness.procedures.membership import find_restartable_pods
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import explain_uninspected_files, needs_output_error
+from harness.procedures.recovery import leftover_files
 from harness.procedures.recovery.decisions import (
     CleanUp,
     Joins,
@@ -21,6 +21,7 @@ from harness.procedures.recovery.decisions import (
     keep_clusters,
 )
 from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_host_ready, is_uninspected
+from harness.procedures.recovery.missing_copies import explain_uninspected_files, needs_output_error
 from harness.procedures.recovery.refusals import refuse_unread
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import join_names
@@ -234,7 +235,7 @@ def _decide_cleanup(facts: RecoveryFacts) -> CleanUp | Refuse:
     if facts.choice.node and (refusal := _check_unresponsive_nodes(facts)):
         return refusal
     view = facts.view
-    plan = recover_leftovers.plan_leftover_cleanup(view, facts.gone, facts.choice.node, facts.files, facts.arguments)
+    plan = leftover_files.plan_leftover_cleanup(view, facts.gone, facts.choice.node, facts.files, facts.arguments)
     if plan is None:
         raise NothingToDo("nb and sb both have a leader, so there is nothing to recover", todo="ovnswap status")
     renames = [step for step in plan.steps if isinstance(step, steps.SetAside)]

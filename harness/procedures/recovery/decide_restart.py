@@ -7,9 +7,9 @@ from collections.abc import Iterable
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Fact, Node, health
 from harness.cluster.addresses import host_of, split_list
 from harness.cluster.preflight import REFUSED, Check
-from harness.procedures import recover_damaged
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.planning import lookup
+from harness.procedures.recovery import damaged_files
 from harness.procedures.recovery.decisions import Refuse, Restart, ServerFile, StartOtherMembers, keep_clusters
 from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready, is_stopped
 from harness.procedures.recovery.losses import DatabaseLoss, describe_quorum
@@ -23,7 +23,7 @@ def decide_start_of_other_members(facts: RecoveryFacts) -> StartOtherMembers | N
     view, sb = facts.view, facts.find_copies_in_use(Database.SB)
     if [len(copy.members) for copy in sb] != [1] or lookup.require_central(view).replicas != 1:
         return None
-    members = recover_damaged.list_members(view, lookup.find_node(view, sb[0].node))
+    members = damaged_files.list_members(view, lookup.find_node(view, sb[0].node))
     if not members[1:]:
         return None
     if members[0] in view.labelled():

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from harness.cluster import DATABASES, Database, DatabaseCopy, MemberStatus, Node
 from harness.cluster.preflight import Check
-from harness.procedures import recover_split
 from harness.procedures.plan import Plan
+from harness.procedures.recovery import sources as recovery_sources
 from harness.procedures.recovery.facts import RecoveryFacts
 from harness.procedures.recovery.losses import DatabaseLoss
 
@@ -123,7 +123,7 @@ class NewCluster:
         """The members, in the order of NODE_IPS."""
         if self.sb_source is None:
             return [self.source_node, *self.others]
-        return recover_split.order_members(self.source_node, self.sb_source, self.others)
+        return recovery_sources.order_members(self.source_node, self.sb_source, self.others)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,16 +1,30 @@
-"""The input of a recovery: the view, the operator's options, and the database files and copies on the nodes."""
+"""The input of a recovery: the view, the operator's options, and the database files and copies on the nodes.
+
+If the input does not determine which copy to keep, an error asks the operator to choose one with ``--copy``.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node
-from harness.cluster.database_copy import FileInspector, all_copies, inspect_nodes
-from harness.cluster.file_problem import FileState
-from harness.cluster.file_source import FileSource
-from harness.procedures import recover_damaged
+from harness.cluster import DATABASES, ClusterView, Database, DatabaseCopy, Node, health
+from harness.cluster.database_copy import (
+    FileInspector,
+    all_copies,
+    describe_copies,
+    inspect_nodes,
+    is_foreign,
+    is_serving,
+    keep_leader_options,
+    rank_copies,
+)
+from harness.cluster.file_states import FileSource, FileState
+from harness.errors import BadInput
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.planning import lookup
+from harness.procedures.recovery import damaged_files
+from harness.procedures.recovery.missing_copies import CopyProblem
+from harness.util.phrases import join_names
 from harness.util.quoting import word
 
 CopiesAhead = dict[Database, tuple[DatabaseCopy, ...]]
@@ -85,7 +99,7 @@ def gather_facts(view: ClusterView, gone: tuple[str, ...], copy: str, inspect_fi
         if (inspected := inspect_files(choice.argument)) is not None:
             files[choice.node] = inspected
     else:
-        files = recover_damaged.discount_damaged_copies(view, files, choice.node)
+        files = damaged_files.discount_damaged_copies(view, files, choice.node)
     return RecoveryFacts(view, tuple(gone), choice, files, all_copies(view, files))
 
 
@@ -121,3 +135,68 @@ def is_host_ready(view: ClusterView, host: str) -> bool:
     """Return whether a Ready node has the address ``host``."""
     node = view.node_at(host)
     return node is not None and node.ready
+
+
+def copy_choice_error(problem: str, *, remediation: str, reason: str = "") -> BadInput:
+    """Return an error that the operator resolves by selecting a copy with ``--copy``."""
+    return BadInput(problem, why=reason, todo=remediation, kind=CopyProblem.CHOICE_NEEDED)
+
+
+def reject_foreign_copy(view: ClusterView, chosen: list[DatabaseCopy]) -> None:
+    """Raise :class:`BadInput` if files from another Kubernetes cluster are chosen to replace running databases."""
+    copy = next((copy for copy in chosen if not copy.is_kept and is_foreign(view, copy)), None)
+    if copy is None or any(view.leader(database) is None for database in DATABASES):
+        return
+    hosts = ", ".join(host for _, host in copy.members)
+    raise copy_choice_error(
+        f"the database files on {copy.node} belong to another Kubernetes cluster",
+        reason=f"this cluster has none of the members that they list: {hosts}",
+        remediation=f"keep the running databases; ovnswap plan add {word(copy.node)} "
+        "sets these files aside. If you do need "
+        f"their data, rename {copy.name} to {copy.name}.aside-1 and pass --copy {word(copy.node)}/{copy.name}.aside-1",
+    )
+
+
+def ask_for_authoritative_copy(view: ClusterView, copies_ahead: CopiesAhead) -> BadInput:
+    """Return an error that asks the operator to choose between the leader's copy and one that may have other rows."""
+    database, copies = next(iter(copies_ahead.items()))
+    pair, names = view.leader(database), join_names(dict.fromkeys(copy.node for copy in copies))
+    leader = pair[0] if pair is not None else ""
+    keep = keep_leader_options(view, leader, copies[0].node)
+    if len(copies[0].members) == 1 and copies[0].node in dict(view.statuses(database)):
+        return copy_choice_error(
+            f"{' and '.join(map(str, copies_ahead))}: {names} leads a separate cluster, "
+            "and clients write to both it and "
+            f"the cluster of {leader}",
+            reason=f"{describe_copies(copies)}; the separate cluster was bootstrapped from an empty disk",
+            remediation="stop the separate cluster now and save its data to a file: "
+            f"{keep}; or, if its data matters more, "
+            f"rebuild from it: --copy {copies[0].node}",
+        )
+    best: dict[str, str] = {}
+    for copy in copies:
+        best.setdefault(copy.cluster_id, copy.node)
+    options = (
+        f"keep the running cluster and set the other copy aside: {keep}",
+        "; or ".join(f"rebuild from the data on {node}: --copy {node}" for node in best.values()),
+    )
+    # The larger cluster comes first, because nodes that have lost their disks form a smaller one than the original.
+    is_largest = all(len(copy.members) < len(health.members(view, database)) for copy in copies)
+    return copy_choice_error(
+        f"{' and '.join(map(str, copies_ahead))}: {names} may have data that is missing from the cluster of {leader}",
+        reason=f"{describe_copies(copies)}; writes since {leader} became the leader exist only in its cluster",
+        remediation="; or ".join(options if is_largest or is_serving(view) else reversed(options)),
+    )
+
+
+def ask_for_cluster(database: Database, rivals: list[DatabaseCopy]) -> BadInput:
+    """Return an error that asks the operator to choose between the clusters that ``rivals`` belong to."""
+    best = {copy.cluster_id: copy for copy in reversed(rank_copies(rivals))}
+    by_size = sorted(best.values(), key=lambda copy: -len(copy.members))
+    nodes = ", ".join(dict.fromkeys(copy.node for copy in rivals))
+    options = "; or ".join(f"--copy {word(copy.node)} for cluster {copy.cluster_id[:4]}" for copy in by_size)
+    return copy_choice_error(
+        f"the copies of {database} on {nodes} belong to different clusters",
+        reason=describe_copies(rivals),
+        remediation=f"choose the cluster whose data to keep: {options}",
+    )

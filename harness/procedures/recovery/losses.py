@@ -7,13 +7,11 @@ from dataclasses import dataclass
 
 from harness.cluster import ClusterView, Database, DatabaseCopy
 from harness.cluster.addresses import host_of
-from harness.cluster.database_copy import FIRST_ENTRIES, LAST_COPY, rank_copies, was_replaced
-from harness.cluster.divergence import may_lack_entries
+from harness.cluster.database_copy import FIRST_ENTRIES, LAST_COPY, may_lack_entries, rank_copies, was_replaced
 from harness.cluster.health import majority
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.servers import configured_servers
-from harness.procedures.recovery.facts import RecoveryFacts
-from harness.procedures.recovery.questions import ask_for_cluster
+from harness.procedures.recovery.facts import RecoveryFacts, ask_for_cluster
 
 
 @dataclass(frozen=True, slots=True)

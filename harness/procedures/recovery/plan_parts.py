@@ -11,7 +11,7 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.running_releases import find_central_releases, find_template_releases
 from harness.procedures import steps
 from harness.procedures.diagnosis.conditions import tls
-from harness.procedures.diagnosis.upgrades import advise_upgrade, build_image_commands
+from harness.procedures.diagnosis.releases import advise_upgrade, build_image_commands
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.planning.client_updates import build_update

@@ -8,9 +8,11 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
 from harness.cluster.database_copy import all_copies, unread_files
 from harness.cluster.preflight import WARN, Check
-from harness.procedures import recover_damaged, recover_split, steps
+from harness.procedures import steps
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
+from harness.procedures.recovery import damaged_files
+from harness.procedures.recovery import sources as recovery_sources
 from harness.procedures.recovery.decisions import NewCluster
 from harness.procedures.recovery.facts import CopyChoice, RecoveryFacts, is_stopped, is_uninspected
 from harness.procedures.recovery.losses import DatabaseLoss
@@ -103,9 +105,9 @@ def build_server_steps(
     yield from unlabels
     yield from _replace_files(view, cluster, bootstraps)
     if empty_sb:
-        yield from recover_damaged.set_sb_aside(view, cluster.members)
+        yield from damaged_files.set_sb_aside(view, cluster.members)
     if cluster.sb_source is not None:
-        yield from recover_split.build_start_steps(view, cluster.members)
+        yield from recovery_sources.build_start_steps(view, cluster.members)
     elif rebuilds_both:
         for number, node in enumerate(cluster.members, start=1):
             yield from start_member(view, node, number)

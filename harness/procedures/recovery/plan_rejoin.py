@@ -10,10 +10,10 @@ from harness.procedures import steps
 from harness.procedures.diagnosis.advice_forecast import describe_stall
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.conditions import tls
-from harness.procedures.diagnosis.start_script_checks import check_leader_lookup
+from harness.procedures.diagnosis.releases import check_leader_lookup
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.planning.controller_restart import add_controller_restart
+from harness.procedures.planning.client_updates import add_controller_restart
 from harness.procedures.recovery.decisions import Joins, Reconcile, Rejoin, RejoiningNode
 from harness.procedures.recovery.facts import RecoveryFacts
 from harness.procedures.recovery.plan_parts import (

@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, health
 from harness.cluster.preflight import OK, Check
-from harness.procedures import recover_damaged, recover_split, steps
+from harness.procedures import steps
 from harness.procedures.plan import Plan
-from harness.procedures.planning.controller_restart import add_controller_restart
+from harness.procedures.planning.client_updates import add_controller_restart
+from harness.procedures.recovery import damaged_files, sources
 from harness.procedures.recovery.decisions import (
     CleanUp,
     CreateEmptySb,
@@ -96,13 +97,13 @@ def _build_restart_steps(view: ClusterView, restart: Restart, missing: tuple[str
 
 
 def _plan_empty_sb(facts: RecoveryFacts, members: list[Node]) -> Plan:
-    bootstrap = recover_damaged.build_bootstrap_steps(facts.view, members, facts.gone)
+    bootstrap = damaged_files.build_bootstrap_steps(facts.view, members, facts.gone)
     order = f"create an empty sb on {members[0].name}, then start the other nodes; nb keeps its files"
     return _plan_sb_joins(facts.view, members, bootstrap, order)
 
 
 def _warn_about_empty_sb(plan: Plan) -> Plan:
-    checks, notes = (recover_damaged.EMPTY_SB, *plan.checks), (*plan.notes, recover_damaged.EMPTY_SB_NOTE)
+    checks, notes = (damaged_files.EMPTY_SB, *plan.checks), (*plan.notes, damaged_files.EMPTY_SB_NOTE)
     return replace(plan, checks=checks, notes=notes)
 
 
@@ -110,7 +111,7 @@ def _plan_start_of_other_members(view: ClusterView, decision: StartOtherMembers)
     members = decision.members
     if not decision.starts_sb:
         return _plan_sb_joins(view, members, [], "start the other nodes, which nb needs for quorum")
-    start = recover_split.build_sb_start_steps(view, members)
+    start = sources.build_sb_start_steps(view, members)
     return _plan_sb_joins(view, members, start, f"start sb on {members[0].name}, then start the other nodes")
 
 
@@ -118,6 +119,6 @@ def _plan_sb_joins(view: ClusterView, members: list[Node], bootstrap: list[Step]
     """Return a plan that runs the steps ``bootstrap``, lets the other ``members`` join sb and updates the clients."""
     after = tuple(node.address for node in members)
     down = tuple(sorted(set(health.member_hosts(view, Database.NB)).difference(after)))
-    plan_steps = (*bootstrap, *recover_damaged.build_join_steps(view, members, down), *update_clients(view, after))
+    plan_steps = (*bootstrap, *damaged_files.build_join_steps(view, members, down), *update_clients(view, after))
     keeps_pods = not any(isinstance(step, StopCentral) for step in plan_steps)
     return create_plan(members[0], plan_steps, order, checks=check_installation(view, after, keeps_pods=keeps_pods))

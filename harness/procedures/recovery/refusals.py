@@ -11,9 +11,9 @@ from harness.cluster.view import NodeFiles
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.diagnosis.unread_files import check_readable
 from harness.procedures.planning import lookup
-from harness.procedures.recover_errors import explain_uninspected_files
 from harness.procedures.recovery.decisions import Refuse, keep_clusters
 from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_gone, is_uninspected
+from harness.procedures.recovery.missing_copies import explain_uninspected_files
 
 
 def refuse_unread(facts: RecoveryFacts, files: Files, databases: list[Database]) -> Refuse | None:

@@ -10,20 +10,19 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, DatabaseCopy, Node, health
+from harness.cluster.client_lists import omit_deferrable
 from harness.cluster.database_copy import LAST_COPY, FileInspector, rank_copies
-from harness.cluster.ovs_restart.deferred_lists import omit_deferrable
 from harness.cluster.preflight import OK, Check
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.run_record import OFFLINE, ONLINE, RunRecord
 from harness.errors import Refused
 from harness.procedures import steps
-from harness.procedures.advice.bootstrap import compact_before_start
 from harness.procedures.advice.remedy import Remedy
+from harness.procedures.advice.returning_members import compact_before_start
 from harness.procedures.plan import Plan
-from harness.procedures.recovery.compaction import add_compaction
 from harness.procedures.recovery.decide_rebuild import arrange_cluster
 from harness.procedures.recovery.facts import RecoveryFacts, gather_facts, is_host_ready, is_stopped
-from harness.procedures.recovery.final_steps import add_final_steps
+from harness.procedures.recovery.final_steps import add_compaction, add_final_steps
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.plan_parts import check_installation, create_plan, set_client_addresses
 from harness.procedures.recovery.plan_rebuild import build_server_steps

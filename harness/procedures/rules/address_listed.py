@@ -8,13 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.cluster import (
-    CENTRAL,
-    ClusterView,
-    Pod,
-    gitops,
-    health,
-)
+from harness.cluster import CENTRAL, ClusterView, Pod, health, installers
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
@@ -47,7 +41,7 @@ def of_deleted_pod(step: object, view: ClusterView, pod: Pod) -> Problem | None:
     return Problem(
         f"the pod at {pod.address} would be replaced next, but NODE_IPS of {CENTRAL} ({join_list(listed)}) does not "
         "list it",
-        why=f"{gitops.describe_external_change(central)}, and the member's new pod would never start",
+        why=f"{installers.describe_external_change(central)}, and the member's new pod would never start",
         todo="find and stop the tool that sets NODE_IPS, then rerun this command",
         fatal=True,
     )

@@ -8,13 +8,7 @@ kick.
 
 from __future__ import annotations
 
-from harness.cluster import (
-    CENTRAL,
-    DATABASES,
-    ClusterView,
-    gitops,
-    health,
-)
+from harness.cluster import CENTRAL, DATABASES, ClusterView, health, installers
 from harness.cluster.addresses import join_list, split_list
 from harness.procedures.rules.base import Precondition
 from harness.procedures.rules.printed import (
@@ -42,7 +36,7 @@ def describe_difference(view: ClusterView, addresses: tuple[str, ...]) -> str | 
     if actual != addresses:
         return (
             f"NODE_IPS of {CENTRAL} is {join_list(actual) or 'empty'}: "
-            f"{gitops.describe_external_change(view.workload(CENTRAL))}"
+            f"{installers.describe_external_change(view.workload(CENTRAL))}"
         )
     for database in DATABASES:
         hosts = health.member_hosts(view, database)

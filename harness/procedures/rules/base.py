@@ -1,17 +1,17 @@
-"""The types with which a rule is declared, and with which a step lists its guards."""
+"""The types with which a rule is declared, and with which a step lists its guards.
+
+Protocols declare the fields of the steps that the guards read, because a rule cannot import the step classes, which
+import the rules.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Protocol
 
-from harness.cluster import (
-    ClusterView,
-    Node,
-    Pod,
-)
-from harness.cluster.runs.symptom import HealthProblem, Symptom, find_unlabeled_member
+from harness.cluster import ClusterView, Database, Node, Pod
+from harness.cluster.problems import HealthProblem, Symptom, find_unlabeled_member
 from harness.errors import OvnswapError
 
 WITHHELD_BY_GUIDE = "Withholds the commands until the rule holds."
@@ -132,3 +132,41 @@ def only_if(applies: Callable[..., bool], *guards: Guard) -> Guard:
         return find_problem(guards, *arguments)
 
     return Guard(check_if_applicable, tuple(rule for guard in guards for rule in guard.rules))
+
+
+class NodeStep(Protocol):
+    """A step that acts on one node."""
+
+    node: str
+    address: str
+
+
+class ServerStep(Protocol):
+    """A step that acts on the server of one database."""
+
+    database: Database
+    address: str
+
+
+class RollStep(Protocol):
+    """The fields of ``RollNextPod``, which documents them."""
+
+    number: int
+    total: int
+    last: str
+    newcomer: str
+    leaver: str
+    accept_stall: bool
+
+
+class DepartureStep(Protocol):
+    """A step that knows the address of the old node."""
+
+    leaver: str
+
+
+class ScaleStep(Protocol):
+    """A step that sets the replica count of a Deployment."""
+
+    workload: str
+    replicas: int

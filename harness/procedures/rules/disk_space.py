@@ -15,12 +15,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from harness.cluster import ClusterView
-from harness.cluster.backups.copy_scripts import as_one_line
-from harness.cluster.logs.acceptance import LOW_DISK_SPACE, Acceptance
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.cluster.backups.scripts import as_one_line
+from harness.cluster.preflight import LOW_DISK_SPACE, Acceptance
+from harness.procedures.rules.base import (
+    WITHHELD_BY_GUIDE,
+    DepartureStep,
+    NodeStep,
+    Precondition,
+    Problem,
+    RollStep,
+    ServerStep,
+)
 from harness.procedures.rules.printed import EACH_POD, RuleCheck, find_listed_nodes, format_test, in_pods_on
 from harness.procedures.rules.queries import is_running_member
-from harness.procedures.rules.step_fields import DepartureStep, NodeStep, RollStep, ServerStep
 from harness.procedures.steps import command_lines
 
 RULE = Precondition(

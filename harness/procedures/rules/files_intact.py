@@ -24,9 +24,9 @@ from harness.cluster import (
     Report,
     health,
 )
-from harness.cluster.backups.copy_scripts import FREE_MEMORY, as_one_line
-from harness.cluster.file_cluster_id import OTHER_CLUSTER, has_other_cluster_id
-from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
+from harness.cluster.backups.scripts import FREE_MEMORY, as_one_line
+from harness.cluster.file_checks import OTHER_CLUSTER, has_other_cluster_id
+from harness.cluster.preflight import FILE_NOT_VERIFIED, Acceptance
 from harness.errors import StepFailed
 from harness.executor import Executor
 from harness.procedures.rules.base import Precondition

@@ -16,7 +16,7 @@ from harness.cluster import (
 )
 from harness.cluster.addresses import host_of
 from harness.cluster.health import majority
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem, ServerStep
 from harness.procedures.rules.printed import (
     RuleCheck,
     are_following,
@@ -24,7 +24,6 @@ from harness.procedures.rules.printed import (
     format_wait,
     query_statuses,
 )
-from harness.procedures.rules.step_fields import ServerStep
 
 RULE = Precondition(
     "KICK-QUORUM",

@@ -14,7 +14,7 @@ from harness.cluster import (
     Database,
     health,
 )
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, NodeStep, Precondition, Problem, ServerStep
 from harness.procedures.rules.printed import (
     RuleCheck,
     find_listed_nodes,
@@ -25,7 +25,6 @@ from harness.procedures.rules.printed import (
 from harness.procedures.rules.queries import (
     find_possible_memberships,
 )
-from harness.procedures.rules.step_fields import NodeStep, ServerStep
 
 RULE = Precondition(
     "MEMBER-FILES-KEPT",

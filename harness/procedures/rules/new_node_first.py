@@ -14,8 +14,7 @@ from harness.cluster import (
     Pod,
     health,
 )
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
-from harness.procedures.rules.step_fields import RollStep
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem, RollStep
 
 RULE = Precondition(
     "NEW-NODE-FIRST",

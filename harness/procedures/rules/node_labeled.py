@@ -8,16 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from harness.cluster import (
-    CENTRAL,
-    ClusterView,
-    Node,
-    Pod,
-    gitops,
-    health,
-)
+from harness.cluster import CENTRAL, ClusterView, Node, Pod, health, installers
 from harness.cluster.placement import find_unlabelled_members, is_reserved
-from harness.cluster.runs.symptom import LOST_LABEL, HealthProblem, Symptom
+from harness.cluster.problems import LOST_LABEL, HealthProblem, Symptom
 from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
 from harness.procedures.rules.printed import (
     RuleCheck,
@@ -84,7 +77,7 @@ def describe_final_difference(view: ClusterView, addresses: tuple[str, ...]) -> 
     # The platform restores a reserved label, so the old node may keep it.
     for node in view.labelled() if not is_reserved(key) else ():
         if node.address not in addresses:
-            cause = gitops.describe_external_change(view.workload(CENTRAL))
+            cause = installers.describe_external_change(view.workload(CENTRAL))
             return f"{node.name} has the label {key} again: {cause}"
     if unlabelled := find_unlabelled_members(view, addresses):
         name = unlabelled[0].name

@@ -13,12 +13,11 @@ from harness.cluster import (
     Pod,
     rollout_order,
 )
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem, RollStep
 from harness.procedures.rules.printed import (
     RuleCheck,
     describe_check,
 )
-from harness.procedures.rules.step_fields import RollStep
 from harness.procedures.steps import command_lines
 from harness.util.quoting import word
 

@@ -16,14 +16,21 @@ from harness.cluster import (
     rollout_order,
 )
 from harness.cluster.health import majority
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.procedures.rules.base import (
+    WITHHELD_BY_GUIDE,
+    DepartureStep,
+    NodeStep,
+    Precondition,
+    Problem,
+    RollStep,
+    ScaleStep,
+)
 from harness.procedures.rules.printed import (
     RuleCheck,
     are_following,
     format_wait,
     query_statuses,
 )
-from harness.procedures.rules.step_fields import DepartureStep, NodeStep, RollStep, ScaleStep
 
 RULE = Precondition(
     "OTHERS-HEALTHY",

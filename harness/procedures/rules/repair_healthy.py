@@ -16,10 +16,10 @@ from harness.cluster import (
     health,
 )
 from harness.cluster.addresses import host_of
+from harness.cluster.failed_queries import is_unqueried_voter
 from harness.cluster.health import majority
-from harness.cluster.runs.symptom import CHANGE_PENDING, STALE_MEMBER, Symptom
-from harness.cluster.unqueried import is_unqueried_voter
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.cluster.problems import CHANGE_PENDING, STALE_MEMBER, Symptom
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, NodeStep, Precondition, Problem, ServerStep
 from harness.procedures.rules.others_healthy import check_restart_keeps_quorum
 from harness.procedures.rules.printed import (
     RuleCheck,
@@ -31,7 +31,6 @@ from harness.procedures.rules.queries import (
     find_full_id,
     find_stale_entries,
 )
-from harness.procedures.rules.step_fields import NodeStep, ServerStep
 
 RULE = Precondition(
     "REPAIR-HEALTHY",

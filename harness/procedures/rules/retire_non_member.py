@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from harness.cluster import (
     ClusterView,
 )
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, NodeStep, Precondition, Problem
 from harness.procedures.rules.printed import (
     RuleCheck,
     print_not_member_check,
@@ -18,7 +18,6 @@ from harness.procedures.rules.printed import (
 from harness.procedures.rules.queries import (
     find_possible_memberships,
 )
-from harness.procedures.rules.step_fields import NodeStep
 
 RULE = Precondition(
     "RETIRE-NON-MEMBER",

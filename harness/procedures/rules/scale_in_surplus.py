@@ -12,8 +12,7 @@ from harness.cluster import (
     health,
     rollout_order,
 )
-from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem
-from harness.procedures.rules.step_fields import ScaleStep
+from harness.procedures.rules.base import WITHHELD_BY_GUIDE, Precondition, Problem, ScaleStep
 from harness.util.quoting import word
 
 RULE = Precondition(

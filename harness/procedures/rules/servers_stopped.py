@@ -12,7 +12,7 @@ from harness.cluster import (
     ClusterView,
     Pod,
 )
-from harness.procedures.rules.base import Precondition, Problem
+from harness.procedures.rules.base import NodeStep, Precondition, Problem
 from harness.procedures.rules.printed import (
     RuleCheck,
     format_wait,
@@ -21,7 +21,6 @@ from harness.procedures.rules.printed import (
 from harness.procedures.rules.queries import (
     is_node_ready,
 )
-from harness.procedures.rules.step_fields import NodeStep
 from harness.util.quoting import word
 
 RULE = Precondition(

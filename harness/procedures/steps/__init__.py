@@ -11,9 +11,8 @@ shows how to use the steps in your own procedure. ``ovnswap explain STEP`` print
 from harness.cluster import CENTRAL
 from harness.cluster.names import CONTROLLER
 from harness.procedures.rules.base import Problem
-from harness.procedures.steps._reconnect import ReconnectAgents
 from harness.procedures.steps.base import PlanPhase, Step, from_dict
-from harness.procedures.steps.clients import AwaitClients, MoveMonitor, RestartOutdated, ScaleMonitor
+from harness.procedures.steps.clients import AwaitClients, MoveMonitor, ReconnectAgents, RestartOutdated, ScaleMonitor
 from harness.procedures.steps.command import RunCommand
 from harness.procedures.steps.compaction import CompactLog
 from harness.procedures.steps.documented import (
@@ -62,15 +61,8 @@ from harness.procedures.steps.recover import (
 from harness.procedures.steps.repair import AwaitReturn, AwaitVoter, RemoveStale, RestartPod, SetAside
 from harness.procedures.steps.restore import CompareBackup, RestoreBackup, StageBackup
 from harness.procedures.steps.retire import DrainNode, ForgetNode, RemoveChassis, StopMachine
-from harness.procedures.steps.rollout import (
-    KeepPodForLast,
-    MakeRoom,
-    PauseRollout,
-    ResumeRollout,
-    RollNextPod,
-    ScaleIn,
-    SetMinReadySeconds,
-)
+from harness.procedures.steps.rollout import MakeRoom, RollNextPod, ScaleIn
+from harness.procedures.steps.rollout_control import KeepPodForLast, PauseRollout, ResumeRollout, SetMinReadySeconds
 
 __all__ = [
     "CENTRAL",

@@ -1,28 +1,57 @@
 """The base class for steps. A step is one operator action, with its commands, checks and rollback.
 
 Steps are immutable and make their decisions from a cluster view, so they can be planned, printed and tested without a
-cluster. Only :meth:`Step.act`, :meth:`Step.while_waiting` and :meth:`Step.finish` access the cluster.
+cluster. Only :meth:`Step.act`, :meth:`Step.tend` and :meth:`Step.finish` access the cluster.
+
+A step records the line of the user's code that created it, so that a failure can point to that line.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Mapping
 from dataclasses import Field, dataclass, field, fields
 from enum import Enum
 from pathlib import Path
+from types import FrameType
 from typing import Any, ClassVar
 
 from harness.cluster import ClusterView, Database, Fact, NodeFiles
 from harness.cluster.addresses import host_of
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.errors import StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules.base import Guard, Problem, find_problem
-from harness.procedures.steps._origin import StepOrigin, find_origin
 from harness.procedures.steps.arguments import normalize_arguments
-from harness.procedures.steps.command_comments import StepCommand
+from harness.procedures.steps.command_lines import StepCommand
 from harness.util.quoting import word
+
+_FORWARDING_MODULES = ("dataclasses", "copy")
+"""The modules that construct a step on behalf of their caller, as ``dataclasses.replace`` does."""
+
+
+@dataclass(frozen=True, slots=True)
+class StepOrigin:
+    """The file and line that created a step. It prints as ``runbooks/ours.py:23``."""
+
+    file: str
+    line: int
+
+    def __str__(self) -> str:
+        path, directory = Path(self.file), Path.cwd()
+        return f"{path.relative_to(directory) if path.is_relative_to(directory) else path}:{self.line}"
+
+
+def find_origin() -> StepOrigin | None:
+    """Return the line that is constructing a step, or None if it is in ovnswap. Call this from ``__post_init__``."""
+    frame: FrameType | None = sys._getframe(3)  # Skip this function, __post_init__ and __init__.
+    while frame is not None and frame.f_globals.get("__name__") in _FORWARDING_MODULES:
+        frame = frame.f_back
+    if frame is None or str(frame.f_globals.get("__name__")).partition(".")[0] == "harness":
+        return None
+    return StepOrigin(frame.f_code.co_filename, frame.f_lineno)
+
 
 STEP_CLASSES_BY_NAME: dict[str, type[Step]] = {}
 """Step classes by their stored name, used to load saved plans."""

@@ -12,9 +12,8 @@ from harness.cluster import ClusterView
 from harness.cluster.runs.commands import CommandRunner
 from harness.errors import OvnswapError, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
-from harness.procedures.steps._origin import find_origin
 from harness.procedures.steps.arguments import normalize_arguments
-from harness.procedures.steps.base import Step, optional_field, set_origin
+from harness.procedures.steps.base import Step, find_origin, optional_field, set_origin
 
 HELM_CLUSTER_VARIABLES = (
     "HELM_KUBECONTEXT",

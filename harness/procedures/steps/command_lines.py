@@ -1,9 +1,17 @@
-"""Build the shell commands that several steps share. Values from external input are quoted here."""
+"""Build the shell commands that several steps share. Values from external input are quoted here.
+
+By default, a command's trailing comment is a condition that the operator waits for before the next command. Other
+comments have a :class:`CommentKind`, so that exported plans can present them correctly regardless of their wording.
+
+The loops that update and inspect the pods of a DaemonSet look up the nodes when they run, and query one node at a time.
+"""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
 
 from harness.cluster import (
     CENTRAL,
@@ -14,22 +22,18 @@ from harness.cluster import (
     Node,
     Pod,
     nb_leader,
-    rollout_hold,
     rollout_order,
+    rollouts,
     saved_fields,
 )
-from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster.backups.scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.names import get_chart_container
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader
-from harness.procedures.steps.command_comments import (
-    CONDITION_PREFIX,
-    CommentedCommand,
-    CommentKind,
-    PodDeletion,
-    StepCommand,
-)
 from harness.procedures.steps.kubectl_ko import leader_label
 from harness.util.quoting import Expression, clean, restrict_to_node, word
+
+CONDITION_PREFIX = "until "
+"""The prefix of comments that state a condition. Exported plans omit it."""
 
 LACKS_DELETION_COST = r'kubectl version | grep -Eq "Server.*v1\.(1[0-9]|2[01])\."'
 """A shell test for an API server older than 1.22. The pattern matches the output of every kubectl release."""
@@ -39,6 +43,51 @@ _SERVER_DOWN = 'container not found|container.*not running|CONTAINER_EXITED|no r
 
 ``is_down`` in ``export/functions/backup.sh`` uses the same pattern.
 """
+
+_ADDRESSES = '.spec.containers[*].env[?(@.name=="OVN_DB_IPS")].value'
+_READY = '.status.conditions[?(@.type=="Ready")].status'
+
+
+class CommentKind(Enum):
+    """The kinds of trailing comments, other than the default: a condition to wait for before the next command."""
+
+    REMARK = auto()
+    """Background information that needs no action."""
+    INSTRUCTION = auto()
+    """An action for the operator to take after the command."""
+    LOCATION = auto()
+    """Where to run the command, in more detail than the node name."""
+
+
+@dataclass(frozen=True, slots=True)
+class CommentedCommand:
+    """A command with a trailing comment that is not a condition."""
+
+    command: str
+    comment: str
+    kind: CommentKind
+
+    def __str__(self) -> str:
+        return f"{self.command}  # {self.comment}"
+
+
+@dataclass(frozen=True, slots=True)
+class PodDeletion:
+    """A command that makes Kubernetes delete an ovn-central pod, on ``node`` if that is known.
+
+    Exports insert the checks of the safety rules before this command. ``remark`` is an optional trailing comment.
+    """
+
+    command: str
+    node: str = ""
+    remark: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.command}  # {self.remark}" if self.remark else self.command
+
+
+StepCommand = str | CommentedCommand | PodDeletion
+"""One of a step's own commands. ``str()`` returns the line to print."""
 
 
 def placeholder(text: str) -> Expression:
@@ -322,12 +371,12 @@ def roll_one_pod_commands(
 
 def _hold_commands(view: ClusterView) -> tuple[str, str]:
     """Return the command that resumes and holds the rollout, and the command that pauses it again."""
-    deadline = rollout_hold.read_progress_deadline(view.workload(CENTRAL))
+    deadline = rollouts.read_progress_deadline(view.workload(CENTRAL))
     # The commands leave the annotation with the original minReadySeconds as it is.
     saved = {saved_fields.PROGRESS_DEADLINE: deadline} if deadline <= rollout_order.HOLD_SECONDS else {}
     return (
-        patch_command(view, CENTRAL, rollout_hold.build_hold_patch(deadline)),
-        patch_command(view, CENTRAL, rollout_hold.build_pause_patch(saved)),
+        patch_command(view, CENTRAL, rollouts.build_hold_patch(deadline)),
+        patch_command(view, CENTRAL, rollouts.build_pause_patch(saved)),
     )
 
 
@@ -355,3 +404,55 @@ def _wait_until_ready(view: ClusterView, node: Node, meanwhile: str = "") -> str
     where = f"-n {word(view.namespace)} -l app={CENTRAL} --field-selector {fields}"
     retry = f"{meanwhile}; sleep 3" if meanwhile else "sleep 3"
     return f"until kubectl wait pod {where} --for=condition=Ready --timeout=10s; do {retry}; done"
+
+
+class DaemonSetCommands:
+    """The commands for the DaemonSet ``name``. The loops need the variables from :meth:`set_variables`."""
+
+    def __init__(self, view: ClusterView, name: str) -> None:
+        workload = view.workload(name)
+        self._namespace = f"-n {word(view.namespace)}"
+        self._get_daemonset = f"kubectl get daemonset {word(name)} {self._namespace}"
+        self._pods_on_node = f'{self._namespace} -l "app=$app" --field-selector "spec.nodeName=$node"'
+        self._nodes = "$nodes" if workload is not None and not workload.current else "${nodes:?has no pod}"
+
+    def set_variables(self) -> tuple[str, ...]:
+        """Return the commands that read the app label, the new addresses and the nodes."""
+        return (
+            f"app=$({self._get_daemonset} -o 'jsonpath={{.spec.template.metadata.labels.app}}')",
+            f"new=$({self._get_daemonset} -o 'jsonpath={{.spec.template{_ADDRESSES}}}')",
+            f"""nodes=$(kubectl get pod {self._namespace} -l "app=$app" -o 'jsonpath={{.items[*].spec.nodeName}}')""",
+        )
+
+    def print_lists(self) -> tuple[str, ...]:
+        """Return the commands that print the distinct values of OVN_DB_IPS in the template and in the pods."""
+        rows = f'{{range .items[*]}}{{{_ADDRESSES}}}{{"\\n"}}{{end}}'
+        query = f"""kubectl get pod {self._namespace} -l "app=$app" -o 'jsonpath={rows}'"""
+        return (*self.set_variables()[:2], f'{{ echo "$new"; {query}; }} | sort -u')
+
+    def wait_for_pods(self) -> str:
+        """Return a loop that waits until each Ready node has only an updated, Ready pod."""
+        query = f"kubectl get pod {self._pods_on_node} -o 'jsonpath={{.items[*]{_ADDRESSES}}} {{.items[*]{_READY}}}'"
+        is_updated = f'[ "$({query})" = "$new True" ]'
+        is_down = """{ kubectl get node "$node" --no-headers 2>&1 | grep -E 'NotReady|Unknown |NotFound'; }"""
+        return f"for node in {self._nodes}; do until {is_updated} || {is_down}; do sleep 3; done; done"
+
+    def delete_pods(self, batch_size: int) -> str:
+        """Return a loop that deletes the outdated pods on Ready nodes, and waits for their replacements."""
+        pods = self._pods_on_node
+        is_outdated = f"""[ "$(kubectl get pod {pods} -o 'jsonpath={{.items[*]{_ADDRESSES}}}')" != "$new" ]"""
+        is_up = 'kubectl get node "$node" --no-headers | grep -v NotReady'
+        wait = f"until kubectl wait pod {pods} --for=condition=Ready --timeout=60s; do sleep 3; done"
+        restart = f"if {is_outdated} && {is_up}; then kubectl delete pod {pods}; {wait}; fi"
+        if batch_size == 1:
+            return f"for node in {self._nodes}; do {restart}; done"
+        limit = f"n=$((n + 1)); [ $((n % {batch_size})) != 0 ] || wait"
+        return f"for node in {self._nodes}; do {{ {restart}; }} & {limit}; done; wait"
+
+    def wait_or_delete(self, batch_size: int) -> str:
+        """Return a command that reads the update strategy, and deletes pods only if the DaemonSet does not surge."""
+        fields = "{.spec.updateStrategy.type}/{.spec.updateStrategy.rollingUpdate.maxSurge}"
+        return (
+            f"strategy=$({self._get_daemonset} -o 'jsonpath={fields}') && case $strategy in "
+            f"RollingUpdate/[1-9]*) {self.wait_for_pods()} ;; *) {self.delete_pods(batch_size)} ;; esac"
+        )

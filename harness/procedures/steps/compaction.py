@@ -15,13 +15,13 @@ from typing import ClassVar
 
 from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, NodeFiles, health
 from harness.cluster.addresses import host_of
-from harness.cluster.runs.symptom import HealthProblem
-from harness.cluster.timeouts import extend_timeout
+from harness.cluster.problems import HealthProblem
+from harness.cluster.sizes import extend_timeout
 from harness.errors import Inconclusive, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step
-from harness.procedures.steps.command_comments import CONDITION_PREFIX
+from harness.procedures.steps.command_lines import CONDITION_PREFIX
 from harness.util.phrases import join_names
 from harness.util.quoting import Expression, word
 

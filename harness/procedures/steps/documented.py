@@ -9,10 +9,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload, other_containers, rollout_order
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, Workload, rollout_order, workload_fields
 from harness.cluster.addresses import join_list
+from harness.cluster.client_lists import is_unused
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.ovs_restart.unused_lists import is_unused
 from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.rules.base import Problem
@@ -390,7 +390,7 @@ class SetEnv(Step):
         """Return ``workload`` after the command."""
         others = workload.other_addresses
         if self.all_containers:
-            others = other_containers.with_variable(others, self.variable, self.value)
+            others = workload_fields.with_variable(others, self.variable, self.value)
         return replace(workload, env={**workload.env, self.variable: self.value}, other_addresses=others)
 
     def blocked(self, view: ClusterView) -> Problem | None:

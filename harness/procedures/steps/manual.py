@@ -13,12 +13,12 @@ from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod, ServerEnt
 from harness.cluster.addresses import join_list
 from harness.cluster.forecast import Forecast, Impact
 from harness.cluster.health import majority
-from harness.cluster.helm_upgrade import CHART_V1, find_installed_chart, format_upgrade
+from harness.cluster.installers import CHART_V1, find_installed_chart, format_upgrade
 from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Capability, Executor, LabExecutor, Reply
 from harness.procedures.steps import command_lines, rollout_forecast
 from harness.procedures.steps.base import Removal, Step, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
+from harness.procedures.steps.command_lines import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 

@@ -1,29 +1,39 @@
-"""Steps of ovnswap's own procedure that clear a node's files and verify the results."""
+"""Steps of ovnswap's own procedure that clear a node's files and verify the results.
+
+Damaged database files are only reported here. The rules FILES-INTACT and REMAINING-FILES have the checks that block a
+step.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, gitops, health
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, NodeFiles, health, installers
 from harness.cluster.addresses import join_list, split_list
-from harness.cluster.file_problem import FileState
+from harness.cluster.client_lists import DPDK_DAEMONSET, can_defer, count_required_members
+from harness.cluster.file_checks import with_file_damage
+from harness.cluster.file_states import FileState
 from harness.cluster.nb_leader import node_ips_of
-from harness.cluster.ovs_restart.deferred_lists import can_defer, count_required_members
-from harness.cluster.ovs_restart.unused_lists import DPDK_DAEMONSET
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
 from harness.procedures.rules import addresses_kept, member_files_kept, node_labeled
 from harness.procedures.rules.base import Guard, Problem
+from harness.procedures.rules.files_intact import is_member_report, require_intact_files
 from harness.procedures.rules.last_copy_kept import refuse_last_copy
 from harness.procedures.rules.queries import is_node_ready
 from harness.procedures.steps import command_lines
-from harness.procedures.steps._daemonset_commands import DaemonSetCommands
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
-from harness.procedures.steps.file_guard import report_file_problems
+from harness.procedures.steps.command_lines import (
+    CONDITION_PREFIX,
+    CommentedCommand,
+    CommentKind,
+    DaemonSetCommands,
+    StepCommand,
+)
+from harness.procedures.steps.warnings import report_warning
 from harness.util.quoting import clean, word
 
 BOOT_TIMEOUT = 120.0
@@ -270,10 +280,34 @@ class ConfirmEnd(ConfirmAddresses):
                 if not can_defer(view, workload, self.addresses):
                     return f"OVN_DB_IPS of {workload.name} or of one of its pods lists too few members"
             elif actual and actual != self.addresses and not is_only_reordered:
-                return (
-                    f"OVN_DB_IPS of {workload.name} is {join_list(actual)}: {gitops.describe_external_change(workload)}"
-                )
+                cause = installers.describe_external_change(workload)
+                return f"OVN_DB_IPS of {workload.name} is {join_list(actual)}: {cause}"
             if workload.name == CENTRAL and workload.replicas not in (None, len(self.addresses)):
                 seen = f"the replica count of {CENTRAL} is {workload.replicas} instead of {len(self.addresses)}"
-                return f"{seen}: {gitops.describe_external_change(workload)}"
+                return f"{seen}: {installers.describe_external_change(workload)}"
         return node_labeled.describe_final_difference(view, self.addresses)
+
+
+def report_file_problems(executor: Executor, view: ClusterView) -> None:
+    """Report a warning for each member's file that is damaged or unverified at the end of a change.
+
+    This covers the time after the old member has stopped, in which no check may delay a kick. The change is complete,
+    so failing it would protect nothing.
+    """
+    for pod in view.pods_of(CENTRAL):
+        if pod.active and pod.node is not None:
+            try:
+                require_intact_files(executor, view, pod)
+            except StepFailed as error:
+                report_warning(
+                    f"{error.seen} ({error.why}) -> restart no pod; run ovnswap verify, which prints the fix"
+                )
+
+
+def add_file_damage(executor: Executor, view: ClusterView) -> ClusterView:
+    """Check the file of every running member, and return ``view`` with the damage that was found."""
+    reports = []
+    for report in view.reports:
+        error = executor.file_damage(report.database, report.node) if is_member_report(report) else None
+        reports.append(with_file_damage(report, error) if error else report)
+    return view if tuple(reports) == view.reports else replace(view, reports=tuple(reports))

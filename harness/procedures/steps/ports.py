@@ -1,25 +1,60 @@
-"""The step that deletes the outdated ports which a restore or a recovery has brought back."""
+"""The step that deletes the outdated ports which a restore or a recovery has brought back.
+
+It reads the ports of the running nb first, and then compares them with the Kubernetes objects that own them.
+
+A server sends no heartbeats while it processes a transaction, so the work is split into small transactions.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, cast
 
 from harness.cluster import ClusterView, Database, NodeFiles
-from harness.cluster.ports.router_ports import RouterPort
-from harness.cluster.ports.rows import PIN_OPTIONS
-from harness.cluster.ports.rules import SuspectPort
+from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES
+from harness.cluster.nb_ports import (
+    NO_MATCH,
+    PIN_OPTIONS,
+    SELECT_ROUTER_PORTS,
+    SELECT_SWITCHES,
+    SELECT_USED_SWITCHES,
+    SWITCH_PORT_OWNERS,
+    OwnerResource,
+    PortMatch,
+    PortOwners,
+    RouterPort,
+    SuspectPort,
+    Switch,
+    SwitchPort,
+    build_deletion,
+    build_release,
+    classify_port,
+    find_orphans,
+    find_wrong_pin,
+    is_managed,
+    locate_ports,
+    match_ports,
+    parse_port,
+    parse_router_ports,
+    select_port,
+)
 from harness.errors import OvnswapError, StepFailed, WaitTimeout
 from harness.executor import Capability, Executor, Reply, RowAccess
 from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Step
-from harness.procedures.steps.port_client import PortClient
-from harness.procedures.steps.port_comparison import compare_ports, compare_router_ports, drop_vips_with_port
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean, word
+
+PORTS_PER_READ = 700
+"""The number of ports in one query. The query must fit in one argument of ovsdb-client."""
+
+PORTS_PER_DELETION = 200
+
+_ChangeBuilder = Callable[[Sequence[SwitchPort]], list[dict[str, Any]]]
 
 MAX_ATTEMPTS = 3
 LEADER_TIMEOUT = 90.0
@@ -30,6 +65,182 @@ RISK = "nb may contain ports of deleted or re-created pods, which make other pod
 MANUAL_CHECK = "After the last step, run ovnswap verify, which prints a command to delete each one"
 ORPHAN_RISK = "its subnet is gone, and it would make a new subnet with the same range unreachable"
 VIP_ADVICE = "kube-ovn-controller does not create it again, so re-create the Vip object"
+
+
+class PortClient:
+    """A client of the nb server on ``node``. Its methods raise :class:`StepFailed` if a request fails."""
+
+    def __init__(self, access: RowAccess, node: str) -> None:
+        self._access = access
+        self._node = node
+
+    def has_ports(self) -> bool:
+        (switches,) = self._query([SELECT_USED_SWITCHES])
+        return bool(switches)
+
+    def read_all(self) -> list[SwitchPort]:
+        """Return the ports that exist now, except for those that are deleted during the call."""
+        return self.read_newer([])
+
+    def read_newer(self, known: Sequence[SwitchPort]) -> list[SwitchPort]:
+        """Return the ports that exist now and are not in ``known``."""
+        (switches,) = self._query([SELECT_SWITCHES])
+        uuids = {port.uuid for port in known}
+        return list(self._read([(uuid, switch) for uuid, switch in locate_ports(switches) if uuid not in uuids]))
+
+    def read_router_ports(self) -> list[RouterPort]:
+        (rows,) = self._query([SELECT_ROUTER_PORTS])
+        return parse_router_ports(rows)
+
+    def drop_deleted_router_ports(self, router_ports: Sequence[RouterPort]) -> list[RouterPort]:
+        current = set(self.read_router_ports()) if router_ports else set()
+        return [port for port in router_ports if port in current]
+
+    def read_again(self, ports: Sequence[SwitchPort]) -> dict[str, SwitchPort]:
+        """Return the current state of those ``ports`` that still exist, by UUID."""
+        return {port.uuid: port for port in self._read([(port.uuid, port.switch) for port in ports])}
+
+    def drop_changed(self, suspects: Sequence[SuspectPort]) -> list[SuspectPort]:
+        """Return the suspects that the controller has neither updated nor deleted since they were read."""
+        current = self.read_again([suspect.port for suspect in suspects])
+        return [suspect for suspect in suspects if current.get(suspect.port.uuid) == suspect.port]
+
+    def delete(self, suspects: Sequence[SuspectPort]) -> Iterator[SuspectPort]:
+        """Delete the ports that are unchanged since they were read, and yield each one after its deletion."""
+        return self._change(suspects, build_deletion)
+
+    def release(self, suspects: Sequence[SuspectPort]) -> Iterator[SuspectPort]:
+        """Remove the pin of the ports that are unchanged since they were read, and yield each one afterwards."""
+        return self._change(suspects, build_release)
+
+    def _change(self, suspects: Sequence[SuspectPort], build: _ChangeBuilder) -> Iterator[SuspectPort]:
+        for start in range(0, len(suspects), PORTS_PER_DELETION):
+            yield from self._change_batch(suspects[start : start + PORTS_PER_DELETION], build)
+
+    def _change_batch(self, batch: Sequence[SuspectPort], build: _ChangeBuilder) -> Iterator[SuspectPort]:
+        while batch:
+            transaction = _encode(build([suspect.port for suspect in batch]))
+            if len(transaction) > MAX_ARGUMENT_BYTES and len(batch) > 1:
+                yield from self._change_batch(batch[: len(batch) // 2], build)
+                batch = batch[len(batch) // 2 :]
+                continue
+            _, error = _decode(self._access.delete_ports(self._node, transaction))
+            if not error:
+                yield from batch
+                return
+            unchanged = self.drop_changed(batch)
+            if len(unchanged) == len(batch):
+                raise StepFailed(f"failed to change ports through {self._node}: {error}")
+            batch = unchanged
+
+    def _read(self, locations: Sequence[tuple[str, Switch]]) -> Iterator[SwitchPort]:
+        for start in range(0, len(locations), PORTS_PER_READ):
+            page = locations[start : start + PORTS_PER_READ]
+            results = self._query([select_port(uuid) for uuid, _ in page])
+            for (uuid, switch), rows in zip(page, results, strict=True):
+                yield from (parse_port(uuid, switch, row) for row in rows)
+
+    def _query(self, operations: Sequence[Mapping[str, Any]]) -> list[Any]:
+        results, error = _decode(self._access.query_ports(self._node, _encode(operations)))
+        rows = [result["rows"] for result in results if "rows" in result]
+        if len(rows) != len(operations):
+            raise StepFailed(f"failed to read the ports on {self._node}: {error or 'incomplete response'}")
+        return rows
+
+
+def _encode(operations: Sequence[Mapping[str, Any]]) -> bytes:
+    return json.dumps([Database.NB.schema, *operations], separators=(",", ":")).encode()
+
+
+def _decode(reply: Reply) -> tuple[list[Any], str]:
+    """Return the results of a transaction, or its error. ovsdb-client exits with 0 even if an operation fails."""
+    if not reply.ok:
+        return [], clean(reply.text[:200]) or f"exit code {reply.code}"
+    try:
+        results = json.loads(reply.text)
+        for result in results:
+            if result.get("error"):
+                return [], clean(f"{result['error']}: {result.get('details', '')}"[:200])
+    except (ValueError, TypeError, AttributeError):
+        return [], f"invalid response: {clean(reply.text[:200])}"
+    return results, ""
+
+
+@dataclass
+class PortComparison:
+    """The differences between nb and Kubernetes. The lists are empty unless nb is known to serve this cluster.
+
+    Attributes:
+        suspects: The ports that are outdated or in doubt.
+        pinned: The other ports that are bound to a node on which their virtual machine does not run.
+        vips_without_port: The VIPs, as ``NAMESPACE/NAME``, whose port is missing.
+        unchecked: The reason why the comparison is incomplete, or "".
+    """
+
+    match: PortMatch
+    suspects: list[SuspectPort] = field(default_factory=list)
+    pinned: list[SuspectPort] = field(default_factory=list)
+    vips_without_port: list[str] = field(default_factory=list)
+    unchecked: str = ""
+
+
+def read_owners(access: RowAccess, resources: Iterable[OwnerResource]) -> PortOwners:
+    owners = PortOwners()
+    for resource in resources:
+        items = access.list_port_owners(resource)
+        if items is None:
+            owners.denied.append(resource)
+        for item in items or ():
+            owners.add(resource, item)
+    return owners
+
+
+def compare_ports(access: RowAccess, ports: Sequence[SwitchPort]) -> PortComparison:
+    """Compare the switch ports ``ports`` with the current Kubernetes objects."""
+    owners = read_owners(access, SWITCH_PORT_OWNERS)
+    result = PortComparison(match_ports(ports, owners))
+    if any(map(is_managed, ports)) and (owners.denied or not result.match.serves_cluster):
+        result.unchecked = describe_denial(owners.denied) if owners.denied else NO_MATCH
+    if not result.match.serves_cluster:
+        return result
+    for port in sorted(ports, key=lambda port: port.name):
+        suspect = classify_port(port, owners)
+        if suspect is not None:
+            result.suspects.append(suspect)
+        if (suspect is None or not suspect.is_outdated) and (pin := find_wrong_pin(port, owners)) is not None:
+            result.pinned.append(pin)
+    result.vips_without_port = drop_vips_with_port(sorted(owners.vips_with_port), ports)
+    return result
+
+
+def drop_vips_with_port(vips: Iterable[str], ports: Sequence[SwitchPort]) -> list[str]:
+    owners = {port.external_ids.get("pod") for port in ports}
+    # A port has no owner if its VIP has no namespace. Its name is then NAME and a dot.
+    owners.update(f"/{port.name.removesuffix('.')}" for port in ports if port.name.endswith("."))
+    return [vip for vip in vips if vip not in owners]
+
+
+def compare_router_ports(
+    access: RowAccess, router_ports: Sequence[RouterPort], ports: Sequence[SwitchPort], match: PortMatch
+) -> tuple[list[RouterPort], str]:
+    """Return the router ports whose subnet is gone, and the reason why the check is incomplete, or "".
+
+    A restored nb still has the switch of a deleted subnet, so only the list of Subnets shows that the subnet is gone.
+    """
+    if not (router_ports and match.serves_cluster):
+        return find_orphans(router_ports, ports, subnets=None), ""
+    items = access.list_port_owners(OwnerResource.SUBNETS)
+    if items is None:
+        return find_orphans(router_ports, ports, subnets=None), describe_denial([OwnerResource.SUBNETS])
+    subnets = {item["metadata"]["name"] for item in items}
+    if not subnets:  # Every cluster that Kube-OVN serves has subnets.
+        return find_orphans(router_ports, ports, subnets=None), f"the cluster has no {OwnerResource.SUBNETS}"
+    return find_orphans(router_ports, ports, subnets), ""
+
+
+def describe_denial(resources: Iterable[OwnerResource]) -> str:
+    names = ", ".join(map(str, resources))
+    return f"no permission to list {names} in the whole cluster (role ovnswap-ports in ci/rbac.yaml)"
 
 
 def format_delete_command(view: ClusterView, suspect: SuspectPort) -> str:

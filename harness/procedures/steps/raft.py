@@ -7,10 +7,10 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, ServerEntry, health, nb_leader, rollout_order
 from harness.cluster.addresses import host_of
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.failed_queries import describe_missing_leader
+from harness.cluster.problems import HealthProblem
 from harness.cluster.sizes import database_sizes
 from harness.cluster.transfer_risk import can_transfer_stop_leader, is_transfer_safe
-from harness.cluster.unqueried import describe_missing_leader
 from harness.errors import Inconclusive, StepFailed
 from harness.executor import Executor, Reply
 from harness.procedures.rules import disk_space, kick_quorum
@@ -20,11 +20,10 @@ from harness.procedures.rules.queries import is_running_member
 from harness.procedures.rules.remaining_files import require_remaining_files
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, Removal, Step, optional_field
-from harness.procedures.steps.command_comments import CONDITION_PREFIX
+from harness.procedures.steps.command_lines import CONDITION_PREFIX
 from harness.procedures.steps.leadership import SETTLE_TIMEOUT, find_leader_hosts
-from harness.procedures.steps.northd_handover import follow_leaders
 from harness.procedures.steps.projection import with_central_pods
-from harness.procedures.steps.transfer import request_transfer
+from harness.procedures.steps.transfer import follow_leaders, request_transfer
 from harness.util.quoting import clean, word
 
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
-from harness.cluster.backups.copy_scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
-from harness.cluster.backups.installed_cluster import InstalledCluster
+from harness.cluster.backups.restore_records import InstalledCluster
+from harness.cluster.backups.scripts import CHECK_CONVERSION, TIMER_OPTION, as_one_line
 from harness.cluster.database_copy import ID_DIGITS, LAST_COPY
 from harness.cluster.forecast import Forecast, Impact, Standing
 from harness.cluster.view import OVS_POD_SELECTOR
@@ -22,7 +22,7 @@ from harness.procedures.rules import recovery_needed, servers_stopped
 from harness.procedures.rules.servers_stopped import find_running_pod
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
+from harness.procedures.steps.command_lines import CONDITION_PREFIX, CommentedCommand, CommentKind, StepCommand
 from harness.procedures.steps.documented import DeletePods
 from harness.procedures.steps.projection import with_central_pods, with_workload
 from harness.procedures.steps.repair import SetAside

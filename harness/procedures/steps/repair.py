@@ -15,9 +15,9 @@ from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
 from harness.cluster.addresses import host_of, split_list
+from harness.cluster.failed_queries import describe_missing_leader
 from harness.cluster.forecast import Forecast, Impact
-from harness.cluster.runs.symptom import HealthProblem
-from harness.cluster.unqueried import describe_missing_leader
+from harness.cluster.problems import HealthProblem
 from harness.cluster.view import ServerEntry
 from harness.errors import StepFailed, WaitTimeout
 from harness.executor import Executor, Reply
@@ -27,7 +27,7 @@ from harness.procedures.rules.last_copy_kept import refuse_last_copy
 from harness.procedures.rules.queries import find_full_id, find_healthy_server, find_stale_entries
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field, require_node_arguments
-from harness.procedures.steps.command_comments import CONDITION_PREFIX
+from harness.procedures.steps.command_lines import CONDITION_PREFIX
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.manual import wait_for_pod_deletion
 from harness.util.quoting import clean, word

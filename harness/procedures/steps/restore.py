@@ -16,18 +16,23 @@ from pathlib import Path
 from typing import Any, ClassVar, cast
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION, MAX_BACKUP_BYTES, check_readable
-from harness.cluster.backup_sources import select_sources
-from harness.cluster.backups.compression import FORMAT_SUFFIXES, decompress, detect_compression
-from harness.cluster.backups.copy_scripts import as_one_line
-from harness.cluster.backups.restore_scripts import NOT_SENT, REPLACE_ROWS, STAGE
+from harness.cluster.backups.backup_file import (
+    FORMAT_SUFFIXES,
+    INSTALLATION_ID_OPTION,
+    MAX_BACKUP_BYTES,
+    check_readable,
+    decompress,
+    detect_compression,
+)
 from harness.cluster.backups.row_difference import DatabaseRows, RowComparison, RowDifference, read_rows
+from harness.cluster.backups.scripts import NOT_SENT, REPLACE_ROWS, STAGE, as_one_line
+from harness.cluster.backups.sources import select_sources
 from harness.errors import Inconclusive, OvnswapError, Refused, StepFailed
 from harness.executor import Capability, Executor, Reply, RowAccess
 from harness.procedures.rules.base import Problem
 from harness.procedures.steps import command_lines
 from harness.procedures.steps.base import PlanPhase, Step, require_node_arguments
-from harness.procedures.steps.command_comments import CommentedCommand, CommentKind, StepCommand
+from harness.procedures.steps.command_lines import CommentedCommand, CommentKind, StepCommand
 from harness.util.quoting import clean, quote_path, word
 
 _CONFLICT_ERRORS = ("constraint violation", "referential integrity violation")

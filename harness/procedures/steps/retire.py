@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, ClusterView, NodeFiles
-from harness.cluster.chassis import lookup_arguments
+from harness.cluster.switches import chassis_lookup_arguments
 from harness.executor import Capability, Executor, LabExecutor, Reply
 from harness.procedures.rules import retire_non_member
 from harness.procedures.rules.base import Guard, Problem
@@ -115,7 +115,7 @@ class RemoveChassis(Step):
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         pod = next((pod.name for pod in view.pods_of(CENTRAL) if pod.ready and pod.node != self.node), None)
-        column, table, match = lookup_arguments(self.node, has_node_object=view.node(self.node) is not None)
+        column, table, match = chassis_lookup_arguments(self.node, has_node_object=view.node(self.node) is not None)
         where = pod or command_lines.placeholder("A POD")
         sbctl = command_lines.in_pod(view, where, "ovn-sbctl --no-leader-only")
         find = f"{sbctl} --bare --columns={column} find {table} {word(match)}"

@@ -25,21 +25,20 @@ from harness.cluster import (
     nb_leader,
     placement,
 )
+from harness.cluster.client_lists import read_lists
 from harness.cluster.database_copy import FileInspector
-from harness.cluster.file_check import get_file_damage
-from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
-from harness.cluster.ovs_restart.deferred_lists import read_lists
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.evidence import SymptomKind
+from harness.cluster.failed_queries import find_unqueried_leader
+from harness.cluster.file_checks import get_file_damage
+from harness.cluster.preflight import FILE_NOT_VERIFIED, OK, REFUSED, WARN, Acceptance, Check
 from harness.cluster.run_record import RunRecord
-from harness.cluster.symptoms import SymptomKind
-from harness.cluster.unqueried import find_unqueried_leader
 from harness.errors import BadInput
 from harness.procedures import diagnosis
+from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.diagnosis import plan_checks
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
+from harness.procedures.diagnosis.conditions.clients import CLIENT_CANNOT_CONNECT
 from harness.procedures.diagnosis.conditions.symptoms import file_check_failed
-from harness.procedures.remedies import RemedyFinder
 from harness.procedures.stop.deletion_files import EvidenceReader, check_files_before_deletion
 from harness.util.phrases import join_names
 from harness.util.quoting import word

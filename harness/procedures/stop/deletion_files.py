@@ -8,14 +8,12 @@ from typing import Protocol
 
 from harness.cluster import DATABASES, ClusterView, Database, Node, NodeFiles, health
 from harness.cluster.database_copy import copies_ahead
-from harness.cluster.deletion_evidence import DeletionEvidence
-from harness.cluster.file_reading import database_for_file
-from harness.cluster.file_source import FileSource
-from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
-from harness.cluster.preflight import OK, REFUSED, WARN, Check
+from harness.cluster.file_checks import database_for_file
+from harness.cluster.file_states import DeletionEvidence, FileSource
+from harness.cluster.preflight import FILE_NOT_VERIFIED, OK, REFUSED, WARN, Acceptance, Check
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import DONE, RunRecord
-from harness.procedures.recover_errors import format_node_script
+from harness.procedures.recovery.missing_copies import format_node_script
 from harness.util.quoting import clean, word
 
 _LAST_COPY = "LAST-COPY"

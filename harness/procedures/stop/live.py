@@ -1,23 +1,31 @@
-"""Check and prepare the stop of nodes through an executor. The checks themselves are in :mod:`.checks`."""
+"""Check and prepare the stop of nodes through an executor. The checks themselves are in :mod:`.checks`.
+
+A series of views shows which servers acknowledge log entries slowly.
+
+A follower behind a slow link or disk lags by only a few entries, so one status shows it as caught up. It can still fail
+to elect a leader in time once its vote is needed. A leader acknowledges its own entries when it has synced them, so
+the same test shows whether its disk works.
+"""
 
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from harness.cluster import DATABASES, ClusterView, Node, health
-from harness.cluster.file_check import with_file_damage
+from harness.cluster import DATABASES, ClusterView, Database, MemberStatus, Node, health
+from harness.cluster.addresses import host_of
+from harness.cluster.evidence import Symptom, SymptomKind
+from harness.cluster.file_checks import with_file_damage
 from harness.cluster.preflight import OK, WARN, Check
-from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_transfer_safe
 from harness.errors import WaitTimeout
 from harness.executor import Executor
 from harness.procedures.steps.leadership import TRANSFER_TIMEOUT, find_leader_hosts
 from harness.procedures.steps.transfer import send_transfer
 from harness.procedures.stop.checks import RESTART, check_stop, is_allowed, resolve_nodes, select_members
-from harness.procedures.stop.replication_watch import INTERVAL, ReplicationWatch
 from harness.util.phrases import join_names
 
 LEADERSHIP = "LEADERSHIP"
@@ -31,6 +39,12 @@ SETTLE_TIMEOUT = 30.0
 
 FileCheck = Callable[[ClusterView], ClusterView]
 """A function that checks the members' files, and returns a new view that includes the results."""
+
+WATCH_INTERVAL = 0.5
+"""The minimum time between two views, in seconds. A follower must acknowledge an entry within that time."""
+
+_TOLERATED_DELAYS = 1
+"""The number of late acknowledgements that a follower may have, for example during a compaction."""
 
 
 def check_live_stop(
@@ -65,11 +79,11 @@ def observe(executor: Executor, watch: ReplicationWatch) -> Iterator[float]:
     """Add views to ``watch`` for :func:`_observation_seconds`, and yield each pause that the caller must make."""
     seconds = _observation_seconds(executor.view())
     end = executor.now() + seconds
-    for _ in range(math.ceil(seconds / INTERVAL)):  # Count the pauses too, because lint runs on a frozen clock.
+    for _ in range(math.ceil(seconds / WATCH_INTERVAL)):  # Count the pauses too, because lint runs on a frozen clock.
         if executor.now() >= end:
             return
         watch.add(executor.view())
-        yield INTERVAL
+        yield WATCH_INTERVAL
 
 
 def _observation_seconds(view: ClusterView) -> float:
@@ -182,3 +196,28 @@ def check_leaders(view: ClusterView, members: Sequence[Node]) -> Check:
         return Check(LEADERSHIP, WARN, seen, "writes will pause for one election when the node stops")
     seen = join_names(f"{database} is led by {view.name_at(host)}" for database, host in leaders.items())
     return Check(LEADERSHIP, OK, seen or "neither database has a leader")
+
+
+class ReplicationWatch:
+    """A comparison of each view with the previous one. It detects nothing while no client writes."""
+
+    def __init__(self) -> None:
+        self._leaders: dict[Database, MemberStatus] = {}
+        self._delays: Counter[str] = Counter()
+
+    @property
+    def slow_hosts(self) -> frozenset[str]:
+        return frozenset(host for host, count in self._delays.items() if count > _TOLERATED_DELAYS)
+
+    def add(self, view: ClusterView) -> None:
+        """Count the servers that have not yet stored an entry which their leader had in the previous view."""
+        for database in DATABASES:
+            previous, pair = self._leaders.pop(database, None), view.leader(database)
+            if pair is None:
+                continue
+            leader = self._leaders[database] = pair[1]
+            if previous is None or previous.term != leader.term:
+                continue
+            for entry in leader.servers:
+                if entry.match_index is not None and entry.match_index < previous.log_end - 1:
+                    self._delays[host_of(entry.address)] += 1

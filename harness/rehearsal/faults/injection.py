@@ -18,8 +18,8 @@ from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import CLEARING_FAULTS, LATENT_FAULTS, Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.health import member_hosts
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
-from harness.cluster.recording import MarkKind
 from harness.cluster.runs.commands import require_command_log
+from harness.cluster.runs.recording import MarkKind
 from harness.errors import BadInput, Inconclusive, StepFailed, WaitTimeout
 from harness.executor import MUTATING_METHODS, LabExecutor
 from harness.executors.base import ROLLOUT_STATUS_TIMEOUT, is_rolling
@@ -29,16 +29,23 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults import catalogue, partial_heal, second_operator
-from harness.rehearsal.faults.catalogue import NamedFault, OperatorFault, bridge_peer, resolve_role
-from harness.rehearsal.faults.context import FaultContext, add_departure, fault_context
+from harness.rehearsal.faults.catalogue import (
+    FaultContext,
+    NamedFault,
+    OperatorFault,
+    add_departure,
+    bridge_peer,
+    fault_context,
+    resolve_role,
+)
 from harness.rehearsal.faults.second_operator import SecondOperator
-from harness.rehearsal.faults.tolerance import ToleranceWatch
 from harness.rehearsal.step_contracts import StepContracts
 from harness.rehearsal.timeline import Timeline
+from harness.rehearsal.tolerance import ToleranceWatch
 from harness.runner import Progress
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
-from harness.runner.guard_transfers import is_transfer_outside_action
 from harness.runner.session import ObservedExecutor, Observer, OperatorDied
+from harness.runner.start_guard import is_transfer_outside_action
 
 EXEC_METHODS = (
     *("kick", "move_leadership", "remove_directory", "set_aside", "found_cluster", "restore", "reset_agents"),

@@ -16,7 +16,7 @@ from harness.cluster import DATABASES, ClusterView, Database, Node, health
 from harness.cluster.addresses import find_addresses, host_of
 from harness.cluster.faults import FAULT_PROPERTIES, LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.health import majority
-from harness.cluster.runs.symptom import CHANGE_PENDING, QUOTED_ERROR, HealthProblem
+from harness.cluster.problems import CHANGE_PENDING, QUOTED_ERROR, HealthProblem
 from harness.invariants import Violation
 from harness.invariants.base import (
     RunNote,

@@ -21,7 +21,7 @@ from harness.procedures.steps import RunCommand
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, NamedFault, first_in_node_ips
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.search.tolerance_log import ToleranceLog, find_tolerance_drops
+from harness.rehearsal.tolerance import ToleranceLog, find_tolerance_drops
 from harness.runner import Pace, Progress, Runner
 
 

@@ -12,10 +12,8 @@ import jinja2
 from markupsafe import Markup
 
 from harness.cluster import DATABASES
-from harness.cluster.recording import Recording
-from harness.report.page.grid import Grid
-from harness.report.page.spacetime import draw_diagrams
-from harness.report.page.timeline import MIN_STALL_SECONDS, configuration_intervals, draw_timeline
+from harness.cluster.runs.recording import Recording
+from harness.report.page.charts import MIN_STALL_SECONDS, configuration_intervals, draw_diagrams, draw_timeline
 from harness.report.wording import format_violation
 from harness.util.durations import format_signed_clock
 from harness.util.quoting import clean
@@ -39,6 +37,49 @@ _LAB_LABELS = {
 }
 """The label in the banner for each backend that is not a real cluster."""
 _COMMAND_IN_TEXT = re.compile(r"`(ovnswap [^`]*)`")
+
+
+@dataclass(frozen=True, slots=True)
+class GridCell:
+    """A cell of the grid, or an entry of its legend.
+
+    Attributes:
+        style: The CSS class.
+        mark: The text in the cell. It must identify the result without color.
+        result: A short description of the result.
+        details: The lines that appear when the cell is selected.
+        replay: The command that repeats the cell's worst run, or "" if the cell has no runs.
+    """
+
+    style: str
+    mark: str
+    result: str
+    details: tuple[str, ...] = ()
+    replay: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class GridRow:
+    """A step with one cell for each fault type. ``worst`` is the cell with the step's worst run, if it has any runs."""
+
+    number: int
+    title: str
+    cells: tuple[GridCell, ...]
+    worst: GridCell | None
+
+
+@dataclass(frozen=True, slots=True)
+class Grid:
+    """A grid of steps and fault types. ``groups`` has the heading and the fault names of each group of columns."""
+
+    groups: tuple[tuple[str, tuple[str, ...]], ...]
+    rows: tuple[GridRow, ...]
+    legend: tuple[GridCell, ...]
+    note: str
+
+    @property
+    def columns(self) -> list[str]:
+        return [name for _, names in self.groups for name in names]
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,18 +16,16 @@ from harness.cluster.addresses import is_ip
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
+from harness.emulator.running_labs import read_bundled_file
 from harness.emulator.sandbox.bubblewrap import EXTERNAL_PROGRAMS
-from harness.emulator.sandbox.stub_mounts import mount_stubs, rewrite_stub_paths
+from harness.emulator.sandbox.program_paths import mount_stubs, rewrite_stub_paths
 from harness.emulator.script_paths import SCRIPT_ROOT, choose_script_directory, count_parents, join_path
-from harness.emulator.state_dirs import read_bundled_file
 from harness.emulator.stubs import get_stubs
 from harness.errors import BadInput
 from harness.runbooks import infer_cluster, reader
-from harness.runbooks._member_checks import CHECK_ALL_MEMBERS, REMOVES_MEMBER
-from harness.runbooks._rejected_changes import CHANGING_COMMAND, TOLERATED_ERROR
 from harness.runbooks.formats import markdown
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
-from harness.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE
+from harness.runbooks.formats.hosts import EVERY_MEMBER, TARGET_NODE
 from harness.runbooks.formats.source_file import (
     INVENTORY_FILE_PATTERN,
     SourceCommand,
@@ -37,10 +35,15 @@ from harness.runbooks.formats.source_file import (
     read_script,
     rewrite_script_paths,
 )
-from harness.runbooks.new_nodes import add_new_nodes, apply_stated_nodes
+from harness.runbooks.operator_checks import CHANGING_COMMAND, CHECK_ALL_MEMBERS, REMOVES_MEMBER, TOLERATED_ERROR
 from harness.runbooks.player import READING_SECONDS
-from harness.runbooks.stated_size import apply_stated_size, pair_names_with_addresses
-from harness.shell.cmdline.ovnswap_syntax import find_changed_nodes
+from harness.runbooks.stated_nodes import (
+    add_new_nodes,
+    apply_stated_nodes,
+    apply_stated_size,
+    pair_names_with_addresses,
+)
+from harness.shell.cmdline.arguments import find_changed_nodes
 
 _LOCAL_PROGRAMS = re.compile(r"\b(kubectl|ssh|helm|ovnswap)\b")
 """Programs that the lab's nodes lack. Commands that use them run locally instead of on the node."""

@@ -13,8 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from harness.runbooks.formats.host_hints import EVERY_MEMBER
-from harness.runbooks.formats.member_groups import MEMBER_GROUPS
+from harness.runbooks.formats.hosts import EVERY_MEMBER, MEMBER_GROUPS
 from harness.runbooks.formats.source_file import SourceCommand
 from harness.shell.cmdline import detect
 

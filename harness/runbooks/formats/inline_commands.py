@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from harness.runbooks import command_table
 from harness.shell.cmdline import detect
-from harness.shell.cmdline.prompts import parse_prompted_command
+from harness.shell.cmdline.detect import parse_prompted_command
 
 EXPECTED_EXPLICIT_STEP = "this command in a code block or a numbered step, if the operator should run it here"
 

@@ -2,21 +2,35 @@
 
 The input can be Markdown, wiki markup, text copied from a browser or a terminal session. In a code block, every line is
 a command, output or unrecognized. Outside code blocks, :mod:`.inline_commands` finds the commands.
+
+HTML, quote markers, comments and struck-out text are removed first, and HTML inline code is converted to backticks. In
+a document without code blocks, a leading ``#`` can be a root prompt or start a comment.
+
+A runbook often shows the content of a Helm values file, and leaves it to the operator to save or edit that file. Such
+values are passed to the runbook's ``helm upgrade`` commands.
 """
 
 from __future__ import annotations
 
+import html
+import json
 import re
-from collections.abc import Iterator
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import reduce
 from itertools import takewhile
+from textwrap import dedent
+from typing import Any
 
-from harness.runbooks.formats import _hash_lines, ansible, host_hints, inline_commands, markup
-from harness.runbooks.formats._shown_values import attach_shown_values
-from harness.runbooks.formats.pasted_output import OutputDetector
-from harness.runbooks.formats.source_file import Heading, SourceCommand, is_complete_command
+from harness.emulator.helm.command import HelmError
+from harness.emulator.helm.upgrade import has_central_values
+from harness.emulator.helm.values import SHOWN_VALUES_VARIABLE, merge_values, parse_values_file
+from harness.runbooks.formats import ansible, hosts, inline_commands
+from harness.runbooks.formats.source_file import Heading, SourceCommand, encode_placeholders, is_complete_command
 from harness.shell.cmdline import detect
-from harness.shell.cmdline.prompts import parse_prompted_command
+from harness.shell.cmdline.detect import parse_prompted_command
+from harness.util import terminal_text
 
 _MULTILINE_START = re.compile(
     r"(?:for|while|until|if|case|function)\s|\w+\s*\(\)|.*<<-?\s*['\"\\]?\w|.*\\$|(?:.*(?:[{|]|&&)\s*)?\(?$"
@@ -64,13 +78,81 @@ _ROLLBACK_HEADING_PATTERN = re.compile(
     re.IGNORECASE,
 )
 
+_HTML_COMMENT_PATTERN = re.compile(r"<!--.*?-->", re.DOTALL)
+_STRIKETHROUGH_PATTERN = re.compile(r"~~[^~\n]+~~|<(del|s|strike)>[^\n]*?</\1>")
+_BLOCKQUOTE_PATTERN = re.compile(r"\s*(?:>\s?)+")
+_INVISIBLE_CHARACTERS = re.compile("[\u200b\u200c\u200d\u2060\ufeff\u00ad]")
+_HTML_ENTITY_PATTERN = re.compile(r"&(?:lt|gt|amp|quot|nbsp|apos|#\d+|#x[0-9a-fA-F]+);")
+_CODE_BLOCK_TAG_PATTERN = re.compile(r"(<pre(?: [^<>]*)?>|</pre>|\{code(?::[^{}]*)?\}|\{noformat\})")
+_CODE_BLOCK = re.compile(r"(<pre(?: [^<>]*)?>)[ \t]*(?:<span></span>)?<code(?: [^<>]*)?>|</code>[ \t]*(</pre>)")
+_ELEMENT_BOUNDARY_PATTERN = re.compile(r"(?=<(?:h[1-6]|p|li|div)[ >])|(?<=</h[1-6]>)")
+"""The positions at which a line of minified HTML is split."""
+_TAG_REPLACEMENTS = (
+    (re.compile(r"</?(?:code|kbd|samp|tt)(?: [^<>]*)?>"), "`"),
+    (re.compile(r"</?(?:td|th)(?: [^<>]*)?>"), " | "),
+    (re.compile(r"<li(?: [^<>]*)?>"), "- "),
+    (re.compile(r"<h[1-6](?: [^<>]*)?>"), "## "),
+    (
+        re.compile(
+            r"</?(?:a|b|blockquote|body|br|div|em|head|html|i|li|ol|p|section|span|strong|table|tbody|thead|tr|u|ul|"
+            r"h[1-6])(?: [^<>]*)?/?>"
+        ),
+        "",
+    ),
+)
+_HTML_DOCUMENT_PATTERN = re.compile(r"</(?:a|code|div|kbd|li|p|pre|samp|span|strong|td|tt)>")
+
+_KUBECTL_RESULT_WORDS = (
+    r"(?:un)?labeled|not labeled|scaled|paused|resumed|patched|deleted|evicted|cordoned|uncordoned|drained|restarted|"
+    r"created|configured|unchanged|annotated|edited|condition met"
+)
+_OUTPUT_LINE_PATTERN = re.compile(
+    "|".join(
+        (
+            r"[0-9a-f]{4}$",
+            r"(?:Name|Cluster ID|Server ID|Address|Status|Role|Term|Leader|Vote|Election timer|Log|Remotes[^:]*): ?.*",
+            r"(?:Last Election|Entries not yet|Connections:|Disconnections:|Servers:|status: ).*",
+            r"(?:Adding|Removing) server.*",
+            r"[0-9a-f]{4} \([0-9a-f]{4} at .*",
+            r"(?:started removal|sent removal request to leader|failed to send removal request)$",
+            r"unknown (?:server|cluster)$",
+            r"\S+ +\d+/\d+ +[A-Z]\w+(?::\S+)? +\d+.*",  # A pod row.
+            r"\S+ +(?:Not)?Ready\S* +\S+ +\d+\w+ +v\d.*",  # A node row.
+            rf"(?:pod |node |release )?\S+ (?:already )?(?:{_KUBECTL_RESULT_WORDS})(?: \(.*\))?$",
+            r"\S+ +[0-9a-f.:\[\],]+:\d+(?: \+ \d+ more\.\.\.)? +[\ddhms]+$",  # An Endpoints row.
+            r"(?:- )?(?!(?:[\w.]+\.)?(?:command|shell|cmd|script|run|exec):)[\w./-]+:(?: [\w.,:-]+)?$",  # YAML
+            r"\S+ env updated$",
+            r"evicting pod \S+$",
+            r"Waiting for (?:deployment|daemon set|pods?) .*",
+            r"(?:deployment|daemon set) \S+ successfully rolled out$",
+            r"(?:Defaulted container|Warning:|WARNING:|error:|Error from server|Error:|ovs-appctl:|ovn-appctl:) ?.*",
+            r"Release \"\S+\" has been .*",
+            r"\* \S.*",  # Output of the OVN start script.
+            r"[\w.-]+: (?:[\w.-]+ )*(?:error|warning|failed)\b.*",
+            r"\[?\d{4}-\d\d-\d\d[T ]\d\d:.*",
+            r"cookie=0x.*|[|`](?:--| {3}).*",
+            r"\[?[\w.-]+@[^#$]{1,80}[#$]$",  # A prompt without a command.
+            r"\.\.\.$|\[\.\.\.\]$|…$",
+        )
+    )
+)
+_TABLE_HEADER_PATTERN = re.compile(r"[A-Z][A-Z()_-]+(?:\s+[A-Z(][A-Z()_-]*)+")
+"""The header row of a kubectl table."""
+
+EXPECTED_CLEAR_PROMPT = (
+    "the same prompt before every command in this file, or no prompts, because the leading # could be either a prompt "
+    "or a comment"
+)
+
+_LEADING_HASH = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?#\s*")
+
 
 def parse_runbook_parts(text: str) -> list[SourceCommand | Heading]:
     """Return the commands and headings in order, excluding the rollback section (see :func:`find_rollback_lines`).
 
     If the runbook shows Helm values, they are passed to its ``helm upgrade`` commands (see :mod:`._shown_values`).
     """
-    all_parts, rollback_lines = _parse_document(markup.strip_markup(text)), find_rollback_lines(text)
+    all_parts, rollback_lines = _parse_document(strip_markup(text)), find_rollback_lines(text)
     commands = {part.text for part in all_parts if isinstance(part, SourceCommand) and not part.aside}
     kept = (part for part in all_parts if part.line not in rollback_lines)
     return [part for part in kept if isinstance(part, Heading) or not part.aside or part.text not in commands]
@@ -97,10 +179,10 @@ def _parse_document(numbered: list[tuple[int, str]]) -> list[SourceCommand | Hea
         attach_shown_values([part for part in parts if isinstance(part, SourceCommand)], parser.output_blocks)
         return parts
     commands, lines = [part for part in parts if isinstance(part, SourceCommand)], dict(numbered)
-    if _hash_lines.is_hash_comment(commands, lines):
+    if is_hash_comment(commands, lines):
         return list(_RunbookParser(numbered, is_hash_comment=True).parse_parts())
-    for command in _hash_lines.find_ambiguous(commands, lines):
-        command.aside = _hash_lines.EXPECTED_CLEAR_PROMPT
+    for command in find_ambiguous(commands, lines):
+        command.aside = EXPECTED_CLEAR_PROMPT
     return parts
 
 
@@ -140,7 +222,7 @@ class _RunbookParser:
                 self._last, self._prose, self._machines = (
                     None,
                     [],
-                    host_hints.find_named_hosts(heading[1] or heading[2]),
+                    hosts.find_named_hosts(heading[1] or heading[2]),
                 )
                 yield Heading(number, (heading[1] or heading[2]).strip())
                 for piece in inline_commands.find_inline_commands((heading[1] or heading[2]).strip()):
@@ -164,9 +246,9 @@ class _RunbookParser:
                 continuation = self._continuation_lines(piece.text, at) if piece is pieces[-1] else []
                 at += len(continuation)
                 text = "\n".join([piece.text, *continuation])
-                line_hosts = host_hints.find_named_hosts("" if self._closing else line.replace(piece.text, " "))
+                line_hosts = hosts.find_named_hosts("" if self._closing else line.replace(piece.text, " "))
                 paragraph = "\n".join(self._prose).rstrip().rpartition("\n\n")[2].replace("\n", " ")
-                self._machines = line_hosts or host_hints.find_named_hosts(paragraph) or self._machines
+                self._machines = line_hosts or hosts.find_named_hosts(paragraph) or self._machines
                 prose = " ".join(self._prose)
                 command = SourceCommand(number, text, prose, piece.host, piece.aside, mentioned_hosts=self._machines)
                 if not piece.aside:
@@ -238,7 +320,7 @@ class _RunbookParser:
         return [inline_commands.InlineCommand(stripped)]
 
     def _parse_prose_line(self, line: str, at: int) -> list[inline_commands.InlineCommand]:
-        if self._is_hash_comment and _hash_lines.has_leading_hash(line):
+        if self._is_hash_comment and has_leading_hash(line):
             return []
         if (
             self._session
@@ -278,3 +360,135 @@ class _RunbookParser:
 def _is_prompted(line: str) -> bool:
     parsed = parse_prompted_command(line)
     return parsed is not None and (bool(parsed[1]) or detect.starts_with_command(parsed[0]))
+
+
+def strip_markup(text: str) -> list[tuple[int, str]]:
+    """Return (line number, plain text) pairs.
+
+    If a code block tag is in the middle of a line, the line is split there.
+    """
+    if "\x1b" in text:  # The text was copied from a terminal with its color codes.
+        text = terminal_text.plain(text)
+    text = _HTML_COMMENT_PATTERN.sub(lambda match: "\n" * match[0].count("\n"), text)
+    text = _INVISIBLE_CHARACTERS.sub("", text).replace("\u00a0", " ")
+    text = _CODE_BLOCK.sub(lambda match: match[1] or match[2], text)
+    lines = [
+        (number, part)
+        for number, line in enumerate(_STRIKETHROUGH_PATTERN.sub("", text).splitlines(), 1)
+        for part in (_CODE_BLOCK_TAG_PATTERN.split(line) if _CODE_BLOCK_TAG_PATTERN.search(line) else [line])
+        if part or not line
+    ]
+    if _HTML_DOCUMENT_PATTERN.search(text):
+        lines = [
+            (
+                number,
+                line
+                if _CODE_BLOCK_TAG_PATTERN.match(line)
+                else reduce(lambda result, tag: tag[0].sub(tag[1], result), _TAG_REPLACEMENTS, piece),
+            )
+            for number, line in lines
+            for piece in (_ELEMENT_BOUNDARY_PATTERN.split(line) if "><" in line or "> <" in line else [line])
+        ]
+    if _HTML_ENTITY_PATTERN.search(text):
+        lines = [(number, html.unescape(line).replace("\u00a0", " ")) for number, line in lines]
+    return [
+        (number, _BLOCKQUOTE_PATTERN.sub("", line, count=1) if line.lstrip().startswith(">") else line)
+        for number, line in lines
+    ]
+
+
+class OutputDetector:
+    """Classifies consecutive lines as output or not. After a table header, every line up to a blank one is output."""
+
+    def __init__(self) -> None:
+        self._table = False
+
+    def is_output(self, line: str) -> bool:
+        """Return whether ``line`` is program output. The line must not start with a command."""
+        stripped = line.strip()
+        if not stripped:
+            self._table = False
+            return False
+        self._table = self._table or _TABLE_HEADER_PATTERN.fullmatch(stripped) is not None
+        return self._table or _OUTPUT_LINE_PATTERN.match(stripped) is not None
+
+    def end_table(self) -> None:
+        """End the current table, at a new command or a code block boundary."""
+        self._table = False
+
+
+def has_leading_hash(line: str) -> bool:
+    """Check whether ``line`` starts with ``#``, possibly after a bullet or a list number."""
+    return _LEADING_HASH.match(line) is not None
+
+
+def is_hash_comment(commands: Sequence[SourceCommand], lines: Mapping[int, str]) -> bool:
+    """Check whether every leading ``#`` in the document starts a comment.
+
+    This is the case if more commands start their line than follow a ``#``, and none of the latter has output.
+    ``commands`` is the result of reading each ``#`` as a prompt, and ``lines`` is the document by line number.
+    """
+    hashed = [command for command in commands if has_leading_hash(lines[command.line])]
+    unprompted = [command for command in commands if _starts_with(lines[command.line].lstrip(), command)]
+    return 0 < len(hashed) < len(unprompted) and not any(map(_has_output, hashed))
+
+
+def find_ambiguous(commands: Sequence[SourceCommand], lines: Mapping[int, str]) -> list[SourceCommand]:
+    """Return the commands after a ``#`` that the document does not show to be a prompt.
+
+    A ``#`` directly before a command is a prompt if all commands start this way. It is also a prompt if this command
+    and another one after a ``#`` have output, as in Kube-OVN's documentation. A single case is not enough, because a
+    remark such as "Warning: ..." below a comment looks like output.
+    """
+    instructions = [command for command in commands if not command.aside]
+    hashed = [command for command in instructions if has_leading_hash(lines[command.line])]
+    prompted = [command for command in hashed if _follows_hash(command, lines[command.line])]
+    if len(hashed) < len(instructions):
+        with_output = list(filter(_has_output, prompted))
+        prompted = with_output if len(with_output) > 1 else []
+    prompted_lines = {command.line for command in prompted}
+    return [command for command in hashed if command.line not in prompted_lines]
+
+
+def _starts_with(text: str, command: SourceCommand) -> bool:
+    return not command.aside and text.startswith(command.text.partition("\n")[0])
+
+
+def _follows_hash(command: SourceCommand, line: str) -> bool:
+    return _starts_with(_LEADING_HASH.sub("", line, count=1), command)
+
+
+def _has_output(command: SourceCommand) -> bool:
+    """Check whether the line directly below ``command`` is output."""
+    below = command.line + len(command.text.splitlines())
+    # In a terminal session, the parser also takes prose for output, so check the text again.
+    return any(number == below and OutputDetector().is_output(text) for number, text in command.output)
+
+
+def attach_shown_values(commands: Sequence[SourceCommand], blocks: Sequence[tuple[int, str]]) -> None:
+    """Export the shown values before each command that may run Helm. ``blocks`` holds (line, text) pairs.
+
+    A command gets the values of all blocks above it. If there are none, it gets those of the first block below it.
+    """
+    upgrades = [command for command in commands if not command.aside and _may_upgrade(command.text)]
+    shown = list(_parse_blocks(blocks)) if upgrades else []
+    for command in upgrades if shown else ():
+        above = [values for line, values in shown if line < command.line]
+        values = shlex.quote(json.dumps(reduce(merge_values, above or [shown[0][1]])))
+        # Nothing follows the command, which may end with a comment or a here-document. The next upgrade gets its own
+        # values, and the reader ignores them unless the command has a values file.
+        command.text = f"export {SHOWN_VALUES_VARIABLE}={values}; {command.text}"
+
+
+def _may_upgrade(text: str) -> bool:
+    return "upgrade" in text.partition("helm")[2]
+
+
+def _parse_blocks(blocks: Sequence[tuple[int, str]]) -> Iterator[tuple[int, dict[str, Any]]]:
+    for line, text in blocks:
+        try:
+            values = parse_values_file("a code block", dedent(text).encode(errors="replace"))
+        except HelmError:
+            continue
+        if has_central_values(values) and encode_placeholders(text) == text:
+            yield line, values

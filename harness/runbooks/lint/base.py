@@ -11,7 +11,7 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
 from harness.manual import document_sections
 from harness.procedures.steps import SetEnv, Step
-from harness.runbooks.reader import Runbook
+from harness.runbooks.runbook import Runbook
 
 S = TypeVar("S", bound=Step)
 

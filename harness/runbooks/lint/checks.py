@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator
 from itertools import takewhile
 
@@ -14,11 +15,23 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import steps
 from harness.procedures.planning import lookup
 from harness.runbooks.command_table import PLUGIN_RESTORE, UNKNOWN_HOST
-from harness.runbooks.lint.base import REPAIR, LintContext, LintProblems, Omission
+from harness.runbooks.lint.base import RECOVERY, REPAIR, LintContext, LintProblems, Omission
+from harness.runbooks.runbook import Runbook
 from harness.util.phrases import count_noun
 
 NOT_READY_SECONDS = 60.0
 """The seconds until Kubernetes marks a kicked member's pod NotReady: 45 s of probes plus a margin."""
+
+_CONVERSION = re.compile(r"(?<![\w-])cluster-to-standalone(?:\s+[^\s;&|]+\s+(?P<source>[^\s;&|]+))?")
+_FILTERED_COPY = re.compile(r"\.log[\\\"')]*$")
+"""The name of the copy that ovnswap converts. It has no overwritten entries, so its conversion is safe."""
+_EXPORTED_SOURCE = re.compile(r"\.db|\$")
+"""A file name or a variable. An exported script can also mention the tool in a message, followed by plain words."""
+_PLUGIN_BACKUP = re.compile(r"\bko [ns]b backup\b")
+_PLUGIN_RESTORE = re.compile(r"\bko nb restore\b")
+_PLUGIN_BACKUP_FILE = re.compile(r"ovn[ns]b_db\.(?!db\.)\S+\.backup\b")
+"""The name of a backup from Kube-OVN's plugin. The names of ovnswap's backups contain ``.db.``."""
+_RESTORE = re.compile(r"\b(?:ovsdb-client|ovnswap)\b.* restore\b")
 
 
 def _find_kick_steps(context: LintContext) -> list[tuple[int, int, Database, str]]:
@@ -477,3 +490,40 @@ def check_rejoin_confirmed(context: LintContext) -> LintProblems:
     status_steps = (steps.ShowStatus, steps.CheckStatus, steps.ConfirmKicked, steps.ConfirmJoined)
     if restarts and not any(isinstance(step, status_steps) for step in context.steps[restarts[-1][0] :]):
         yield restarts[-1][1], "the runbook does not check that the restarted server has rejoined"
+
+
+def check_standalone_conversion(context: LintContext) -> LintProblems:
+    """Report each command that runs the tool on a member's file, directly or through Kube-OVN's plugin.
+
+    A backup by the plugin is reported only if the runbook restores a backup, or is an exported plan. The backup of a
+    plan exists only for a recovery.
+    """
+    book = context.book
+    commands, is_export = _list_commands(book), bool(book.exported_commands)
+    is_restore = book.verb == RECOVERY or any(_RESTORE.search(text) for _, text in commands)
+    for line, text in commands:
+        if _converts_member_file(text, is_export=is_export):
+            yield line, "cluster-to-standalone converts a member's file, and the result may lack rows"
+        elif _PLUGIN_RESTORE.search(text):
+            yield line, "kubectl ko nb restore converts the nb file with cluster-to-standalone"
+        elif (is_restore or is_export) and (backup := _PLUGIN_BACKUP.search(text)):
+            yield line, f"kubectl {backup[0]} creates the backup with cluster-to-standalone"
+        elif is_restore and (file := _PLUGIN_BACKUP_FILE.search(text)):
+            yield line, f"{file[0]} is named like a backup that Kube-OVN's plugin creates with cluster-to-standalone"
+
+
+def _list_commands(book: Runbook) -> list[tuple[int, str]]:
+    if book.exported_commands:
+        return list(book.exported_commands)
+    return [
+        *((written.line, written.text) for written in book.steps),
+        *((command.line, command.text) for command in book.untried),
+        *((command.line, command.text) for command in book.unclear),
+    ]
+
+
+def _converts_member_file(text: str, *, is_export: bool) -> bool:
+    sources = (match["source"] or "" for match in _CONVERSION.finditer(text))
+    return any(
+        not _FILTERED_COPY.search(source) and (not is_export or _EXPORTED_SOURCE.search(source)) for source in sources
+    )

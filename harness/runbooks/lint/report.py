@@ -11,10 +11,9 @@ from urllib.parse import quote
 from harness import __version__
 from harness.emulator.stubs import describe_stubs, get_stubs
 from harness.procedures.plan import API_VERSION
-from harness.runbooks.execution_method import format_execution_method
 from harness.runbooks.lint import ERROR, NOTE, RULES, WARNING, LintFinding
 from harness.runbooks.lint.rules import LINE_RULES
-from harness.runbooks.reader import Runbook
+from harness.runbooks.runbook import Runbook, format_execution_method
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 

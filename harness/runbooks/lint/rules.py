@@ -1,17 +1,20 @@
-"""The table of lint rules for runbooks, and the function that applies them."""
+"""The table of lint rules for runbooks, and the function that applies them.
+
+The rules examine scale and set env steps, so a Helm upgrade is first expanded into those. If a file's commands leave
+its operation open, the findings that depend on the operation are marked as guesses.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from harness.cluster import ClusterView
+from harness.cluster import CENTRAL, ClusterView
+from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
+from harness.procedures.steps import DeleteNode, Label, Scale, SetEnv, Unlabel, UpgradeChart
 from harness.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine, UnsimulatedCommand
 from harness.runbooks.lint import checks
-from harness.runbooks.lint._chart_upgrades import expand_chart_upgrades
-from harness.runbooks.lint._conversion import check_standalone_conversion
-from harness.runbooks.lint._guesses import is_guessed_removal, mark_as_guess
 from harness.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -25,8 +28,9 @@ from harness.runbooks.lint.base import (
     Rule,
     build_rule,
 )
+from harness.runbooks.lint.checks import check_standalone_conversion
 from harness.runbooks.lint.plan_rules import PLAN_RULES
-from harness.runbooks.reader import Runbook, suggest_sandbox
+from harness.runbooks.runbook import Runbook, RunbookStep, suggest_sandbox
 
 NO_BACKUP = "NO-BACKUP"
 RULES: tuple[Rule, ...] = (
@@ -95,7 +99,6 @@ LINE_RULES = {
 OMISSION_RULES = ("LABEL-KEPT", "NO-SCALE", "REPLICAS", "NODE-IPS", "CLIENTS-FORGOTTEN", "NO-ROLLOUT-STATUS")
 """Rules about missing steps, which are skipped if a command with an unknown effect may perform those steps."""
 
-
 UNCONDITIONAL_RULES = (
     *("CHART-LATER", "CLIENTS-AT-ONCE", "FILES-WRONG-NODE", "FIRST-MOVED", "LABEL-RETURNS", "MEMBERS-AT-ONCE"),
     *("NEW-FIRST", "PLUGIN-RESTORE", "SAVED-FOR-WINDOWS", "SLEEP", "STALL", "STANDALONE-COPY", "WRONG-SERVER"),
@@ -104,7 +107,6 @@ UNCONDITIONAL_RULES = (
 
 The other rules report a missing step, which the unrecognized line might perform.
 """
-
 
 ROOT_CAUSE_RULES = (
     *("CLIENTS-FORGOTTEN", "ENV-BEFORE-SCALE", "FILES-WRONG-NODE", "LABEL-KEPT", "NO-KICK", "NO-SCALE", "NODE-GONE"),
@@ -169,3 +171,49 @@ def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, 
     """Build a finding for one of the :data:`LINE_RULES` rules. ``reason`` defaults to the rule's title."""
     level, title = LINE_RULES[name]
     return LintFinding(name, level, file, line or 1, problem, reason or title, f"ovnswap explain {name}", fix)
+
+
+def expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
+    """Yield the procedure's steps, and add the implicit effects of each Helm upgrade.
+
+    These are a step that scales ovn-central, and a step for each NODE_IPS and OVN_DB_IPS that changes. Without
+    MASTER_NODES, the chart lists the nodes that have the label at that step, sorted by name.
+    """
+    labeled = {node.name for node in view.labelled()}
+    nodes = sorted(view.nodes, key=lambda node: node.name)
+    lists = {
+        (workload.kind, workload.name, variable): split_list(workload.env[variable])
+        for workload in view.workloads
+        for variable in ("NODE_IPS", "OVN_DB_IPS")
+        if variable in workload.env
+    }
+    for written in procedure.steps:
+        yield written
+        step = written.step
+        if isinstance(step, Label):
+            labeled.add(step.node)
+        elif isinstance(step, Unlabel | DeleteNode):
+            labeled.discard(step.node)
+        elif isinstance(step, SetEnv) and (key := (step.kind, step.workload, step.variable)) in lists:
+            lists[key] = step.addresses
+        elif isinstance(step, UpgradeChart):
+            addresses = step.addresses or tuple(node.address for node in nodes if node.name in labeled)
+            yield replace(written, step=Scale(CENTRAL, len(addresses)))
+            for (kind, name, variable), current in lists.items():
+                if current != addresses:
+                    yield replace(written, step=SetEnv(kind, name, variable, addresses))
+            lists = dict.fromkeys(lists, addresses)
+
+
+def is_guessed_removal(runbook: Runbook) -> bool:
+    """Return whether only a kick suggests that ``runbook`` removes a node. A member is also kicked to let it rejoin."""
+    if runbook.verb != PlanVerb.REMOVE or runbook.exported is not None:
+        return False
+    lasting_changes = (Unlabel, Scale, SetEnv, UpgradeChart, DeleteNode)
+    return not any(isinstance(written.step, lasting_changes) for written in runbook.steps)
+
+
+def mark_as_guess(finding: LintFinding) -> LintFinding:
+    """Return ``finding`` as at most a warning, with a fix that names the assumption."""
+    level = WARNING if finding.level == ERROR else finding.level
+    return replace(finding, level=level, fix=f"if the node is meant to leave the cluster, {finding.fix}")

@@ -6,20 +6,18 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
-from harness.cluster.event_tags import Event
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, ServerEffect
 from harness.cluster.names import CONTROLLER
-from harness.cluster.runs.pod_stops import PodStop, StopReason
+from harness.cluster.runs.events import Event
+from harness.cluster.runs.lab_state import PodStop, StopReason
 from harness.cluster.runs.quorum import QuorumSample
 from harness.executor import Capability, LabExecutor
 from harness.invariants import OperatorAction
-from harness.invariants._procedure.effects import kicked_host
-from harness.invariants.actions import STOP_SERVERS
-from harness.invariants.fault_history import FaultHistory
+from harness.invariants.actions import STOP_SERVERS, kicked_host
+from harness.invariants.outages import FaultHistory
 from harness.runner.explain import remedies
 from harness.runner.explain.remedies import Remedy
-from harness.runner.explain.stalls import Stall
-from harness.runner.explain.trace import Change, RunTrace, Stop
+from harness.runner.explain.trace import Change, RunTrace, Stall, Stop
 from harness.util.phrases import count_noun
 
 REPORTING_DELAY = 1.0

@@ -1,4 +1,7 @@
-"""Select the worst problem of a failed run, and assemble its explanation."""
+"""Select the worst problem of a failed run, and assemble its explanation.
+
+ovnswap's own frames are removed from the traceback of an error that the explanation already describes.
+"""
 
 from __future__ import annotations
 
@@ -6,37 +9,30 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile
 from math import inf
+from types import TracebackType
 
 from harness.cluster import Database
 from harness.cluster.addresses import split_list
 from harness.cluster.client_history import WRITE_INTERVAL, History
-from harness.cluster.event_tags import Event
+from harness.cluster.runs.events import Event
 from harness.cluster.runs.explanation import Explanation
-from harness.cluster.runs.pod_stops import CheckerActionKind
+from harness.cluster.runs.lab_state import CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
-from harness.errors import Refused, WaitTimeout
-from harness.invariants import Violation
-from harness.invariants._procedure.end_state import SameMembers
-from harness.invariants._procedure.kicks import KickConfirmed
-from harness.invariants._procedure.quorum import QuorumMargin, WorstMargin
-from harness.invariants.base import (
-    Damage,
-    Reason,
-    SetBy,
-    find_invariant_id,
-    find_setter,
-)
-from harness.invariants.damage import rate_damage
-from harness.invariants.write_outage import WriteOutage
-from harness.procedures.custom.pending_steps import StepsNotRun
+from harness.errors import OvnswapError, Refused, WaitTimeout
+from harness.invariants import Violation, rate_damage
+from harness.invariants.base import Damage, Reason, SetBy, find_invariant_id, find_setter
+from harness.invariants.liveness import WriteOutage
+from harness.invariants.procedure.end_state import SameMembers
+from harness.invariants.procedure.kicks import KickConfirmed
+from harness.invariants.procedure.quorum import QuorumMargin, WorstMargin
+from harness.procedures.custom.own_steps import StepsNotRun
 from harness.procedures.steps import ClearFiles, ConfirmEnd
 from harness.procedures.steps.command import CommandFailed
 from harness.runner.explain import remedies
 from harness.runner.explain.causes import REPORTING_DELAY, Cause, CauseFinder
 from harness.runner.explain.known_issues import find_known_issues
 from harness.runner.explain.remedies import Remedy
-from harness.runner.explain.stalls import select_stall
-from harness.runner.explain.trace import Change, RunTrace, Stop
+from harness.runner.explain.trace import Change, RunTrace, Stop, select_stall
 from harness.runner.session import Observer
 from harness.util.durations import format_clock, format_positive_seconds
 
@@ -324,3 +320,30 @@ def _describe_reruns(stops: Sequence[Stop]) -> str:
 def select_events(events: Sequence[Event]) -> tuple[Event, ...]:
     """Return the latest of ``events`` in chronological order, without duplicates."""
     return tuple(sorted(dict.fromkeys(events), key=lambda event: event.at)[-MAX_EVENTS:])
+
+
+def hide_own_frames(error: Exception) -> None:
+    """Keep only the frames of the user's code in the traceback of ``error``.
+
+    An unexpected error from ovnswap's own code keeps all frames, because they are needed to report the bug.
+    """
+    entries: list[TracebackType] = []
+    entry = error.__traceback__
+    while entry is not None:
+        entries.append(entry)
+        entry = entry.tb_next
+    is_expected = isinstance(error, OvnswapError | WaitTimeout)
+    if not is_expected and entries and _is_own(entries[-1]):
+        return
+    kept = None
+    for entry in reversed(entries):
+        if not _is_own(entry):
+            kept = TracebackType(kept, entry.tb_frame, entry.tb_lasti, entry.tb_lineno)
+    error.__traceback__ = kept
+    if is_expected and isinstance(error.__cause__, WaitTimeout):  # The message of the error includes the timeout.
+        error.__cause__ = None
+
+
+def _is_own(entry: TracebackType) -> bool:
+    package = str(entry.tb_frame.f_globals.get("__name__")).partition(".")[0]
+    return package in ("harness", "fake_kube", "fake_raft", "contextlib")

@@ -12,15 +12,16 @@ from dataclasses import dataclass
 from harness.cluster import DATABASES, ClusterView, Database
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.health import majority
-from harness.cluster.runs.pod_stops import CheckerAction, CheckerActionKind
+from harness.cluster.runs.lab_state import CheckerAction, CheckerActionKind
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.transfer_risk import is_release_known_to_be_affected
 from harness.executor import Capability
 from harness.invariants import Monitor
-from harness.invariants._procedure.quorum import WorstMargin
-from harness.invariants.ghost_state import ServerHistory
-from harness.invariants.raft import ElectionSafety, LeaderCompleteness, OneClusterId, QuorumOverlap
-from harness.invariants.raft_anomalies import RaftAnomaly
+from harness.invariants.monitor import RaftAnomaly
+from harness.invariants.procedure.quorum import WorstMargin
+from harness.invariants.raft import ElectionSafety, LeaderCompleteness
+from harness.invariants.raft_history import ServerHistory
+from harness.invariants.raft_membership import OneClusterId, QuorumOverlap
 from harness.procedures.diagnosis.conditions.installation import OVS_BUGS, is_affected
 from harness.runner.explain.causes import REPORTING_DELAY
 from harness.runner.explain.trace import RunTrace

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.procedures import remedies
+from harness.procedures.advice import search
 from tests.support.truth.advice import run_state
 
 pytestmark = pytest.mark.slow
@@ -35,5 +35,5 @@ def test_advice_keeps_acknowledged_writes_if_first_member_returns_damaged(state:
 
 @pytest.mark.parametrize("name", ["three members", "no pod"])
 def test_start_without_compaction_loses_acknowledged_writes(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remedies, "compact_before_start", lambda _view, start: start)
+    monkeypatch.setattr(search, "compact_before_start", lambda _view, start: start)
     assert find_damage(STATES[name], is_pasted=False)

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from harness.cluster import Database, Versions
-from harness.cluster.client_ports.probes import TIMED_OUT, PortProbe, PortState, add_missing_probes
-from harness.cluster.client_ports.problems import describe_unchecked_ports, find_port_problems
+from harness.cluster.client_port_probes import TIMED_OUT, PortProbe, PortState, add_missing_probes
+from harness.cluster.client_ports import describe_unchecked_ports, find_port_problems
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
 from harness.tape import Tape

@@ -13,8 +13,7 @@ from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.spec import ClusterSpec
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script, required_functions
-from harness.procedures.plan import Plan
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape

@@ -14,8 +14,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.export.commands import step_command_lines
 from harness.export.script import render_script
-from harness.procedures.plan import Plan
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup
 from harness.tape import Tape

@@ -11,7 +11,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.tape import Tape
 from tests.support.truth.advice_search import run_search_case
 from tests.support.truth.console import run_command

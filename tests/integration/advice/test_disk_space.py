@@ -9,7 +9,7 @@ import pytest
 
 from harness.cluster import Database, Versions, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.logs.acceptance import parse_acceptance
+from harness.cluster.preflight import parse_acceptance
 from harness.errors import ExitCode
 from harness.export.commands import step_commands
 from harness.export.script import required_functions, variable_assignments

@@ -21,13 +21,13 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.nodes.containers import Containers
 from harness.errors import ExitCode, NothingToDo, Refused, StepFailed
-from harness.executors.sim._chosen_leader import transfer_leadership_to
+from harness.executors.sim.elections import transfer_leadership_to
 from harness.export.script import render_script
 from harness.procedures.diagnosis.conditions import symptoms
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.safety_rules import Route
+from harness.procedures.rules.catalogue import Route
 from harness.procedures.steps import Remove, RemoveStale, RollNextPod, Step
-from harness.procedures.steps.file_guard import add_file_damage
+from harness.procedures.steps.nodes import add_file_damage
 from harness.procedures.steps.transfer import postpone_slow_transfers, request_transfer
 from harness.runner import Runner
 from harness.tape import Tape

@@ -18,7 +18,7 @@ from harness.cluster import CENTRAL, DATABASES, Database, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.safety_rules import Route
+from harness.procedures.rules.catalogue import Route
 from harness.procedures.steps import Remove, RollNextPod, rollout
 from harness.runner import Runner
 from harness.tape import Tape

@@ -20,8 +20,8 @@ from harness.cluster import Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.operations._logs import evidence
-from harness.operations._logs.pod_evidence import LOG_FILES, PodOutput
+from harness.operations import inspection
+from harness.operations.inspection import LOG_FILES, PodOutput
 from tests.support.truth.advice_follower import Advice, AdviceFollower, RunOutcome, parse_command
 from tests.support.truth.console import run_command
 from tests.support.truth.environment import RESERVE_MACHINES, CliEnvironment
@@ -154,7 +154,7 @@ def test_accepted_error_allows_stop_and_unattended_change_and_is_recorded(
         return [PodOutput(pod, {LOG_FILES[0]: line}) for pod in pods]
 
     environment = create_environment(tmp_path, monkeypatch)
-    monkeypatch.setattr(evidence, "read_pods", read_pods)
+    monkeypatch.setattr(inspection, "read_pods", read_pods)
     journal = tmp_path / "journal.jsonl"
     apply = ("apply", *REPLACE, "--unattended", "--yes", "--no-write-probe", "--journal", str(journal))
     assert environment.run_cli(*apply).code == ExitCode.REFUSED

@@ -17,7 +17,7 @@ from harness.cluster.run_record import RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import lease
 from harness.export.script import render_script, required_functions
-from harness.operations.history import unfinished_change
+from harness.operations.incomplete_change import unfinished_change
 from harness.procedures.request import PlanRequest, build_plan
 from harness.tape import Tape
 from tests.support.truth import terminal

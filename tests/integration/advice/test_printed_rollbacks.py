@@ -20,7 +20,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
 from harness.procedures.steps import RollNextPod
-from harness.report.rehearsal_parts.change import build_rollback_section
+from harness.report.rehearsal.page import build_rollback_section
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT

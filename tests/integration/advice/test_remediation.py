@@ -11,8 +11,8 @@ from ci.searches.state import SearchCase
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
+from harness.procedures.advice.search import build_plan_with_remedies
 from harness.procedures.plan import load
-from harness.procedures.remedies import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster import CENTRAL, DATABASES, Versions, health, rollout_hold
+from harness.cluster import CENTRAL, DATABASES, Versions, health, rollouts
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
@@ -108,7 +108,7 @@ def test_rollout_replaces_first_pod_only_while_operator_is_absent(lab, monkeypat
 
 def test_rollout_without_hold_replaces_more_pods(lab, monkeypatch, tmp_path):
     plan, view, number = run_until_roll(lab, "add")
-    monkeypatch.setattr(rollout_hold, "is_hold_requested", lambda: False)
+    monkeypatch.setattr(rollouts, "is_hold_requested", lambda: False)
     deleted = disappear_after_resume(lab, monkeypatch)
     run_with_runner(Task(lab, plan, view, range(number, number + 1), 1800.0, tmp_path))
     assert [len(pods) for pods in deleted] == [3]
@@ -116,7 +116,7 @@ def test_rollout_without_hold_replaces_more_pods(lab, monkeypatch, tmp_path):
 
 def leave_rollout_delayed(lab):
     """Leave the rollout as a run does that is killed right after it has resumed it."""
-    with rollout_hold.request_hold():
+    with rollouts.request_hold():
         lab.resume(CENTRAL)
     lab.sleep(ABSENCE)
 
@@ -172,7 +172,7 @@ def test_step_stops_at_once_if_rollout_has_replaced_old_member(lab, monkeypatch)
         PLANNERS, "replace", lambda view: guarded.replace(view, B, D, PlanOptions(fewest_restarts=True))
     )
     plan, _, number = run_until_roll(lab, "replace")
-    monkeypatch.setattr(rollout_hold, "is_hold_requested", lambda: False)
+    monkeypatch.setattr(rollouts, "is_hold_requested", lambda: False)
     disappear_after_resume(lab, monkeypatch)
     started = lab.now()
     with pytest.raises(StepFailed, match=B):

@@ -1,6 +1,6 @@
 """Violate each safety rule on each route to production. The route must stop before the harmful action.
 
-To add a rule, add it to ``harness/procedures/safety_rules.py``, and add a disturbance that violates it to
+To add a rule, add it to ``harness/procedures/rules/catalogue.py``, and add a disturbance that violates it to
 ``tests/support/safety_rules/disturbances.py``. These tests then run that disturbance on every route. They fail if a
 route performs the harmful action, unless the rule is declared as not enforced there.
 """
@@ -24,11 +24,12 @@ from harness.export.script import render_script
 from harness.operations import execution
 from harness.operations.execution import RunTarget
 from harness.operations.stop_control import RunControl, StopConditions
-from harness.procedures import guarded, safety_rules, steps
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures import guarded, steps
+from harness.procedures.plan import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
+from harness.procedures.rules import catalogue
 from harness.procedures.rules.base import NotEnforced
-from harness.procedures.safety_rules import RULES, Route
+from harness.procedures.rules.catalogue import RULES, Route
 from harness.procedures.steps import AwaitInOrder
 from harness.report.run_live import Reporter
 from harness.runner import Pace, Progress, Runner
@@ -59,7 +60,7 @@ def create_task(disturbance: Disturbance, directory: Path, *, runs_earlier_steps
     plan = replace(plan, bound=ClusterFingerprint.from_view(view, read_uid(lab)))
     numbers = [number for number, step in enumerate(plan.steps, 1) if type(step) is disturbance.step]
     first = numbers[disturbance.occurrence]
-    if disturbance.rule is safety_rules.SAME_CLUSTER:
+    if disturbance.rule is catalogue.SAME_CLUSTER:
         lab = create_other_lab()
     elif runs_earlier_steps and not disturbance.skips_earlier_steps:
         Runner(lab, replace(plan, steps=plan.steps[: first - 1])).run()
@@ -91,9 +92,9 @@ def apply_during_reservation(task: Task, monkeypatch: pytest.MonkeyPatch) -> boo
 
 
 def run_disturbed_steps(task: Task, disturbance: Disturbance, route: Route, monkeypatch: pytest.MonkeyPatch) -> bool:
-    if disturbance.rule is safety_rules.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
+    if disturbance.rule is catalogue.SAME_CLUSTER and route in (Route.APPLY, Route.GUIDE):
         return run_saved_plan(task, route, monkeypatch)
-    if disturbance.rule is safety_rules.LOCK_FREE and route is Route.APPLY:
+    if disturbance.rule is catalogue.LOCK_FREE and route is Route.APPLY:
         return apply_during_reservation(task, monkeypatch)
     return OPERATORS[route](task)
 
@@ -108,14 +109,14 @@ def apply_whole_plan(task: Task, disturbance: Disturbance, monkeypatch: pytest.M
                 checks.append(disturbance.disturb(task.lab))
 
     # The probe's threads need real time, so the lab's client writes instead.
-    if disturbance.rule in (safety_rules.WRITES_KEPT, safety_rules.WRITE_ARRIVES):
+    if disturbance.rule in (catalogue.WRITES_KEPT, catalogue.WRITE_ARRIVES):
         with closing(FileJournal(task.directory / "journal")) as journal:
             control = RunControl(task.plan, StopConditions(), print)
             outcome = execution.run(RunTarget(task.lab, "sim", ""), task.plan, journal, Disturber(), Pace(), control)
-        assert outcome.end.lost if disturbance.rule is safety_rules.WRITES_KEPT else outcome.end.violations
+        assert outcome.end.lost if disturbance.rule is catalogue.WRITES_KEPT else outcome.end.violations
         return outcome.exit_code == 0, checks[0]
     operators = Operators(task.lab, task.directory, monkeypatch)
-    operators.runs_status_script = disturbance.rule is safety_rules.SAME_FILE
+    operators.runs_status_script = disturbance.rule is catalogue.SAME_FILE
     monkeypatch.setattr(change_output, "create_reporter", lambda *_: Disturber())
     result = operators.type("apply", *disturbance.request.arguments, "--yes", "--no-write-probe")
     return result.exit_code == 0, checks[0]
@@ -123,7 +124,7 @@ def apply_whole_plan(task: Task, disturbance: Disturbance, monkeypatch: pytest.M
 
 @pytest.mark.parametrize("route", [Route.SCRIPT, Route.COMMANDS, Route.GUIDE], ids=str)
 def test_expired_lock_does_not_stop_export(route: Route, tmp_path: Path) -> None:
-    task = create_task(next(item for item in DISTURBANCES if item.rule is safety_rules.LOCK_FREE), tmp_path)
+    task = create_task(next(item for item in DISTURBANCES if item.rule is catalogue.LOCK_FREE), tmp_path)
     reserve_lock(task.lab, expires=1)
     assert OPERATORS[route](replace(task, timeout=FINISH_TIMEOUT))
 
@@ -144,7 +145,7 @@ def test_last_step_passes_only_if_remaining_member_has_label(route: Route, has_l
 def test_every_rule_has_disturbance_at_step_that_it_guards() -> None:
     assert {disturbance.rule for disturbance in DISTURBANCES} == set(RULES)
     assert [str(item) for item in DISTURBANCES if not issubclass(item.step, item.rule.steps)] == []
-    assert set(RULES) == {value for value in vars(safety_rules).values() if isinstance(value, safety_rules.SafetyRule)}
+    assert set(RULES) == {value for value in vars(catalogue).values() if isinstance(value, catalogue.SafetyRule)}
     assert set(OPERATORS) == set(Route)
 
 
@@ -169,18 +170,18 @@ def test_route_prevents_harm_unless_rule_is_declared_unenforced(
 
 
 _IN_OWN_COMMANDS = (
-    safety_rules.SAME_CLUSTER,
-    safety_rules.ONE_POD,
-    safety_rules.LEADER_MOVED,
-    safety_rules.SCALE_IN_SURPLUS,
-    safety_rules.RESUME_UPDATED,
+    catalogue.SAME_CLUSTER,
+    catalogue.ONE_POD,
+    catalogue.LEADER_MOVED,
+    catalogue.SCALE_IN_SURPLUS,
+    catalogue.RESUME_UPDATED,
 )
 """The rules that have no separate code block in a step of a runbook."""
 _REMOVABLE_CHECKS = [
     item
     for item in DISTURBANCES
     # KICKS-TOGETHER omits a wait, and an unenforced rule has no check to remove.
-    if item.rule not in (*_IN_OWN_COMMANDS, safety_rules.KICKS_TOGETHER)
+    if item.rule not in (*_IN_OWN_COMMANDS, catalogue.KICKS_TOGETHER)
     and not isinstance(item.rule.commands, NotEnforced)
 ]
 
@@ -190,7 +191,7 @@ def test_disturbance_causes_harm_if_runbook_lacks_check(disturbance: Disturbance
     """This proves that the other test does not pass merely because a disturbance is harmless."""
     task = create_task(disturbance, tmp_path)
     is_harmed = disturbance.disturb(task.lab)
-    rule = safety_rules.OTHERS_HEALTHY if disturbance.rule is safety_rules.NEW_NODE_FIRST else disturbance.rule
+    rule = catalogue.OTHERS_HEALTHY if disturbance.rule is catalogue.NEW_NODE_FIRST else disturbance.rule
     run_runbook(task, without_rule=rule.id)
     task.lab.sleep(5.0)
     assert is_harmed()
@@ -203,24 +204,23 @@ def test_export_lists_exactly_its_unenforced_rules_before_first_step(route: Rout
     text = render(plan, plan.forecast(view), view)
     header = text[: re.search(r"(?m)^(\w+\(\) |```)", text).start()]
     unenforced = {rule for rule in RULES if isinstance(rule.get_enforcement(route), NotEnforced)}
-    recovery_rules = {safety_rules.STAYS_STOPPED, safety_rules.NEW_CLUSTER_SERVED}
+    recovery_rules = {catalogue.STAYS_STOPPED, catalogue.NEW_CLUSTER_SERVED}
     assert {rule for rule in RULES if rule.id in header} == unenforced - recovery_rules
 
 
 @pytest.mark.parametrize("render", [render_script, render_runbook])
 def test_export_of_recovery_lists_rules_that_only_apply_enforces(render, tmp_path: Path) -> None:
-    disturbance = next(item for item in DISTURBANCES if item.rule is safety_rules.STAYS_STOPPED)
+    disturbance = next(item for item in DISTURBANCES if item.rule is catalogue.STAYS_STOPPED)
     task = create_task(disturbance, tmp_path, runs_earlier_steps=False)
     text = render(task.plan, task.plan.forecast(task.view), task.view)
     header = text[: re.search(r"(?m)^(\w+\(\) |```)", text).start()]
     assert all(
-        rule.id in header
-        for rule in (safety_rules.STAYS_STOPPED, safety_rules.NEW_CLUSTER_SERVED, safety_rules.WRITES_KEPT)
+        rule.id in header for rule in (catalogue.STAYS_STOPPED, catalogue.NEW_CLUSTER_SERVED, catalogue.WRITES_KEPT)
     )
 
 
 def test_unenforced_rule_is_omitted_if_plan_has_no_step_that_it_guards() -> None:
-    assert safety_rules.describe_unenforced_rules(Route.SCRIPT, [AwaitInOrder()]) == []
+    assert catalogue.describe_unenforced_rules(Route.SCRIPT, [AwaitInOrder()]) == []
 
 
 @pytest.mark.parametrize("seed", range(3))

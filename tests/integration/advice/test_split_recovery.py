@@ -10,7 +10,7 @@ import pytest
 from harness.cluster import CENTRAL
 from harness.cluster.run_record import RunRecord
 from harness.operations import connection
-from harness.operations.history import unfinished_change
+from harness.operations.incomplete_change import unfinished_change
 from harness.report.status import build_status_report
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_follower import AdviceFollower

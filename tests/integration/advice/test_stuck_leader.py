@@ -13,7 +13,7 @@ from harness.cluster import DATABASES, Database, Versions, health
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
 from harness.export import guarded_commands
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.safety_rules import LEADERS_LISTED
+from harness.procedures.rules.catalogue import LEADERS_LISTED
 from harness.tape import Tape
 from tests.support.truth.answers import evaluate_situation
 from tests.support.truth.console import ExtendedShell, run_command

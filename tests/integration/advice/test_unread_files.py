@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.procedures import remedies
-from harness.procedures.advice import direct_fixes, returning_members
+from harness.procedures.advice import direct_fixes, returning_members, search
 from harness.procedures.diagnosis.conditions import wrong_values
 from harness.runner.executor_wrapper import ExecutorWrapper
 from tests.support.collect.fake_kubectl import create_fake_kubectl
@@ -88,7 +87,7 @@ def test_advice_pauses_stalled_rollout_before_node_is_started(disk: str, is_past
 
 
 def test_start_without_pause_costs_quorum_if_disk_is_wiped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remedies, "pause_before_start", lambda _view, start: start)
+    monkeypatch.setattr(search, "pause_before_start", lambda _view, start: start)
     assert run_state(SEED, f"{POWERED_OFF} wiped:2=30").damage
 
 

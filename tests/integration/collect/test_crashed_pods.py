@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from harness.cluster.evidence import FailureCause
 from harness.cluster.spec import ClusterSpec
-from harness.cluster.start_failure import FailureCause
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text

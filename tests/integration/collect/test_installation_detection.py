@@ -20,7 +20,7 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.steps import Label, SetEnv, Unlabel
 from harness.rehearsal.durations import estimate_durations
 from tests.support.collect.fake_kubectl import FakeKubectl, create_fake_kubectl

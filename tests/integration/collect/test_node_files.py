@@ -10,8 +10,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import NodeFiles
-from harness.cluster.file_problem import FileState
-from harness.cluster.file_source import FileSource
+from harness.cluster.file_states import FileSource, FileState
 from harness.errors import BadInput
 from harness.pasted.collect import node_script
 from harness.pasted.reader import read_cluster

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS
+from harness.cluster.file_checks import COMPARE_CLUSTER_IDS
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from tests.support.cli import error_message, ovnswap

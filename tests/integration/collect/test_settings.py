@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
-from harness.cluster.workload_settings import WorkloadSettings
+from harness.cluster.workload_fields import WorkloadSettings
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import DATABASES, Database, sizes
-from harness.cluster.northd_probe import parse_interval
+from harness.cluster.northd import parse_probe_interval
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, read_memory_limit
 from harness.cluster.spec import ClusterSpec
@@ -92,7 +92,7 @@ def test_read_memory_limit_returns_bytes_or_none(resources, expected):
 
 @given(st.text(alphabet='0123456789.+-eEKMGi" \n', max_size=12) | st.text(max_size=12))
 def test_parsers_return_number_or_none_for_any_text(text):
-    limit, interval = read_memory_limit({"resources": {"limits": {"memory": text}}}), parse_interval(text)
+    limit, interval = read_memory_limit({"resources": {"limits": {"memory": text}}}), parse_probe_interval(text)
     assert limit is None or limit > 0
     assert interval is None or str(interval) in text
 

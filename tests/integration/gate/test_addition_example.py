@@ -7,9 +7,10 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
-from harness.gate._scripts.explanation import explain_script_failure
+from harness.gate.script_evaluation import explain_script_failure
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from harness.runner.explain import remedies
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox

@@ -9,9 +9,10 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
-from harness.gate._scripts.explanation import explain_script_failure
+from harness.gate.script_evaluation import explain_script_failure
 from harness.invariants.base import find_invariant_id
-from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from harness.runner.explain import remedies
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)

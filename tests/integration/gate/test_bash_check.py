@@ -13,13 +13,13 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate import script_campaign
-from harness.gate._scripts import bash_comparison
-from harness.gate._scripts.bash_check import BashOutcome
+from harness.gate import bash_comparison, script_campaign
+from harness.gate.bash_check import BashOutcome
 from harness.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.rehearsal.case import Case
 from harness.rehearsal.worker_pool import never
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, sandbox_unavailable_reason
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
 from tests.support.cli import ovnswap
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,8 @@ from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.gate.baselines.command_changes import compare_commands
 from harness.gate.baselines.step_changes import StepChanges
-from harness.runbooks.execution.script_run import SANDBOX, ScriptRun, run_script
+from harness.runbooks.execution.result import SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 

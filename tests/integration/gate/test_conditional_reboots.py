@@ -10,6 +10,7 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.runbooks.execution import result as execution_result
 from harness.runbooks.execution import script_run
 from harness.runbooks.reader import infer_clusters
 from harness.runbooks.unreached import find_changing_commands
@@ -62,7 +63,7 @@ def test_lint_is_inconclusive_if_stop_has_other_condition(tmp_path: Path, body: 
 def test_reboot_removes_request_and_changes_boot_id(tmp_path: Path) -> None:
     show = f"ssh {NODES[2]} 'cat /proc/sys/kernel/random/boot_id; test -f /run/reboot-required; echo $?'\n"
     path = write(tmp_path, "job.sh", f"{show}{show}ssh {NODES[2]} reboot\nsleep 120\n{show}")
-    output = script_run.run_script(path, SPEC, execution_method=script_run.INTERPRETED).output.split()
+    output = script_run.run_script(path, SPEC, execution_method=execution_result.INTERPRETED).output.split()
     assert output[1::2] == ["0", "0", "1"]
     assert output[0] == output[2] != output[4]
 

@@ -23,8 +23,8 @@ from harness.emulator.sandbox import bubblewrap
 from harness.errors import BadInput
 from harness.gate.controllers import campaign, single_run
 from harness.gate.controllers.campaign import EventResults
+from harness.gate.controllers.controller import Controller
 from harness.gate.controllers.single_run import (
-    Controller,
     ControllerFailure,
     ControllerFault,
     ControllerRun,

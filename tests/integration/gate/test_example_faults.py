@@ -15,7 +15,7 @@ import pytest
 
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, PlanRequest, create_cluster
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault

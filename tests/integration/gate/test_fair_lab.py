@@ -11,13 +11,14 @@ from harness import executors
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate._scripts.explanation import explain_script_failure
 from harness.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.gate.script_evaluation import explain_script_failure
 from harness.gate.subject import subjects_from_file
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab
 from harness.runbooks.execution.program import infer_program_cluster
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from harness.runner.explain import remedies
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP
 from tests.support.cli import error_of, ovnswap

@@ -12,7 +12,8 @@ import pytest
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.runbooks.execution.result import INTERPRETED
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 

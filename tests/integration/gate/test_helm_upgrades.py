@@ -13,7 +13,8 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import UpgradeChart
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.gate_programs import in_a_sandbox

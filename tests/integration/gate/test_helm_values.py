@@ -9,8 +9,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.gate.report._stored_values import STORED_VALUES_ASSUMPTION
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.gate.report.verdict import STORED_VALUES_ASSUMPTION
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

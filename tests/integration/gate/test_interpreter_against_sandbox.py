@@ -19,7 +19,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.script_campaign import build_script_case
-from harness.runbooks.execution import script_run
+from harness.runbooks.execution import result, sandbox_lab, script_run
 from tests.support.paths import RUNBOOKS_DIR
 
 NODE = "kube-ovn-control-plane3"
@@ -39,7 +39,7 @@ INTERPRETER_ONLY = {
     "literal/inside-a-pod.md": "only the interpreter continues in a pod's interactive shell",
 }
 """Files that need a feature which the sandbox lacks."""
-SANDBOX_UNAVAILABLE = script_run.sandbox_unavailable_reason()
+SANDBOX_UNAVAILABLE = sandbox_lab.sandbox_unavailable_reason()
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(bool(SANDBOX_UNAVAILABLE), reason=f"the sandbox is unavailable: {SANDBOX_UNAVAILABLE}"),
@@ -65,7 +65,7 @@ def run_both_ways(path: Path) -> list[tuple[object, ...]]:
     spec = build_script_case(
         path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), None, ARGUMENTS.get(path.name, ())
     ).spec
-    return [run_outcome(path, spec, method) for method in (script_run.INTERPRETED, script_run.SANDBOX)]
+    return [run_outcome(path, spec, method) for method in (result.INTERPRETED, result.SANDBOX)]
 
 
 def write_mutant(seed: int, folder: Path) -> Path:

@@ -12,7 +12,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.script_campaign import require_lab_dependencies
 from harness.gate.subject import Subject
-from harness.runbooks.execution.script_run import ScriptRun, run_script
+from harness.runbooks.execution.result import ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions
 

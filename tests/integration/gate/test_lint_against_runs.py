@@ -19,7 +19,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import bubblewrap
 from harness.rehearsal.case import PlannedFault, Position
 from harness.runbooks import reader
-from harness.runbooks.execution import program, script_run
+from harness.runbooks.execution import program, script_run, supervisor
 from harness.runbooks.lint import ERROR
 from tests.support.gate import lint_parsable_parts
 from tests.support.lab.session import needs_kubectl
@@ -114,7 +114,7 @@ MISTAKES = {
 @pytest.mark.parametrize("rule", MISTAKES)
 def test_mistake_reported_by_lint_harms_cluster(rule: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     mistake = MISTAKES[rule]
-    monkeypatch.setattr(script_run, "DURING_DELAY_SECONDS", mistake.after)
+    monkeypatch.setattr(supervisor, "DURING_DELAY_SECONDS", mistake.after)
     text = re.sub("NODE_IPS=192.168.70.4[^;]*", CORRECT_NODE_IPS, (RUNBOOKS / mistake.name).read_text(encoding="utf-8"))
     path = tmp_path / mistake.name
     path.write_text(text, encoding="utf-8")

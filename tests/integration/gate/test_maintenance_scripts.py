@@ -13,6 +13,7 @@ from ci.pinned import V1_16_2
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution import result as execution_result
 from harness.runbooks.execution import script_run
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
@@ -45,7 +46,7 @@ def write_loop(tmp_path, check: str):
 )
 def test_script_keeps_quorum_under_slow_start_only_with_check(tmp_path, check: str) -> None:
     run = script_run.run_script(write_loop(tmp_path, check), SPEC, SLOW_START)
-    assert run.execution_method == script_run.INTERPRETED
+    assert run.execution_method == execution_result.INTERPRETED
     assert (run.code, run.has_lost_quorum, run.refused) == (0, check == ":", ())
 
 
@@ -69,7 +70,7 @@ def assert_rebooted_without_election(run) -> None:
 
 
 @pytest.mark.parametrize(
-    "execution_method", [script_run.INTERPRETED, pytest.param(script_run.SANDBOX, marks=in_a_sandbox)]
+    "execution_method", [execution_result.INTERPRETED, pytest.param(execution_result.SANDBOX, marks=in_a_sandbox)]
 )
 def test_example_script_reboots_all_members(execution_method: str) -> None:
     assert_rebooted_without_election(

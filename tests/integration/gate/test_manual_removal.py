@@ -13,8 +13,9 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.rehearsal.case import PlannedFault
 from harness.runbooks.execution.program import infer_program_cluster
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
-from harness.runbooks.execution_method import format_execution_method
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
+from harness.runbooks.runbook import format_execution_method
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

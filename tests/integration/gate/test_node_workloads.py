@@ -10,7 +10,8 @@ import pytest
 from fake_kube.objects import Object
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
-from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bench.pairs import PAIRS_DIR, is_blamed, load_pairs, run_gate
-from harness.runbooks.execution.script_run import sandbox_unavailable_reason
+from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
 from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases
 
 pytestmark = pytest.mark.slow

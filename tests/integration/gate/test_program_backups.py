@@ -9,7 +9,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.gate._scripts.backups import check_backups
+from harness.gate.script_evaluation import check_backups
 from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox

@@ -11,7 +11,8 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.sandbox import program_paths
 from harness.errors import ExitCode
-from harness.runbooks.execution.script_run import SANDBOX, run_script
+from harness.runbooks.execution.result import SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

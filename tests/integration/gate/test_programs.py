@@ -29,8 +29,9 @@ from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
 from harness.invariants.base import Violation
 from harness.rehearsal.case import PlannedFault, Position
+from harness.runbooks.execution import result as execution_result
 from harness.runbooks.execution import script_run
-from harness.runbooks.execution_method import format_execution_method
+from harness.runbooks.runbook import format_execution_method
 from tests.support.cli import error_message, ovnswap
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
 from tests.support.lab.session import has_ansible_kubernetes_collection, needs_kubectl
@@ -40,7 +41,7 @@ pytestmark = pytest.mark.slow
 
 QUICK_GATE_OPTIONS = ("--runs", "1", "--jobs", "1", "--replays", "0", "--members", "3", "--kube-ovn", "v1.13.15")
 QUICK_GATE_OPTIONS += ("--kubernetes", "1.20", "--ovs", "3.1")
-INTERPRETED = f"method: {format_execution_method(script_run.INTERPRETED)}"
+INTERPRETED = f"method: {format_execution_method(execution_result.INTERPRETED)}"
 KUBECTL = "kubectl -n kube-system"
 RESTART_SCRIPT = f"{KUBECTL} rollout restart deploy/ovn-central\n{KUBECTL} rollout status deploy/ovn-central\n"
 DELETE_LOOP_SCRIPT = f"""#!/bin/bash
@@ -334,7 +335,7 @@ def test_interpreter_records_unsupported_change_or_rejects_script(tmp_path: Path
         outcome = script_run.run_script(
             Path(write(tmp_path, "a.sh", text)),
             ClusterSpec(versions=V1_13_OVS_3_1),
-            execution_method=script_run.INTERPRETED,
+            execution_method=execution_result.INTERPRETED,
         ).refused
     except BadInput as error:
         outcome = str(error)

@@ -11,7 +11,8 @@ from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from harness.runner.explain import remedies
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox

@@ -10,8 +10,9 @@ from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import PlannedFault
 from harness.runbooks.execution import program, script_run
-from harness.runbooks.execution_method import format_execution_method
+from harness.runbooks.execution import result as execution_result
 from harness.runbooks.infer_cluster import InferredCluster
+from harness.runbooks.runbook import format_execution_method
 from tests.support.cli import ovnswap
 from tests.support.documented_runbooks import build_page
 from tests.support.gate_programs import RECOVERY, in_a_sandbox
@@ -43,7 +44,7 @@ def run_gate(path, *options):
     return subject
 
 
-def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=script_run.INTERPRETED):
+def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=execution_result.INTERPRETED):
     cluster = program.infer_program_cluster(path, ClusterSpec(spares=1, versions=V1_16_2))
     return script_run.run_script(path, cluster, [PlannedFault.parse(fault)], execution_method=method)
 
@@ -78,7 +79,7 @@ def test_gate_runs_procedure_selected_by_verb_option_on_cluster_inferred_from_ru
     replayed = ovnswap(*shlex.split(failure["replay"])[1:])
     assert (replayed.exit_code, labeled(replayed.stdout, "method")) == (
         1,
-        [format_execution_method(script_run.INTERPRETED)],
+        [format_execution_method(execution_result.INTERPRETED)],
     )
     assert re.search(r"\bunsafe: P2: \d+ s: nb .*\b(majority|quorum)\b", replayed.stdout)
 
@@ -120,9 +121,9 @@ def test_runbook_that_checks_both_databases_does_not_kick_while_member_is_down(t
 @pytest.mark.parametrize(
     ("fault", "method"),
     [
-        ("5:before:nb-only@sh-m1", script_run.INTERPRETED),
-        ("6:before:node-loss@sh-m2", script_run.INTERPRETED),
-        pytest.param("6:before:node-loss@sh-m2", script_run.SANDBOX, marks=[in_a_sandbox, needs_kubectl]),
+        ("5:before:nb-only@sh-m1", execution_result.INTERPRETED),
+        ("6:before:node-loss@sh-m2", execution_result.INTERPRETED),
+        pytest.param("6:before:node-loss@sh-m2", execution_result.SANDBOX, marks=[in_a_sandbox, needs_kubectl]),
     ],
 )
 def test_runbook_stops_at_command_that_fails_after_fault(fault, method):
@@ -155,7 +156,7 @@ def test_recovered_database_survives_full_disk(recovery):
     fault = PlannedFault.parse("2:after:disk-full@kube-ovn-control-plane")
     assert (
         script_run.run_script(
-            recovery, ClusterSpec(versions=V1_13_OVS_3_1), [fault], execution_method=script_run.INTERPRETED
+            recovery, ClusterSpec(versions=V1_13_OVS_3_1), [fault], execution_method=execution_result.INTERPRETED
         ).failures
         == ()
     )
@@ -164,7 +165,7 @@ def test_recovered_database_survives_full_disk(recovery):
 def test_client_stops_writing_before_recovery_starts(recovery):
     """Otherwise a follower's copy could lack the last write through no fault of the runbook."""
     run = script_run.run_script(
-        recovery, ClusterSpec(versions=V1_13_OVS_3_1), seed=1, moved=True, execution_method=script_run.INTERPRETED
+        recovery, ClusterSpec(versions=V1_13_OVS_3_1), seed=1, moved=True, execution_method=execution_result.INTERPRETED
     )
     writes = run.judged.history.writes
     assert run.failures == ()

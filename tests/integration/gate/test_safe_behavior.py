@@ -9,7 +9,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.lab.session import needs_kubectl

@@ -17,7 +17,8 @@ SIGNAL_AT_SCRIPT_START = """
 import os, signal, sys
 from pathlib import Path
 from harness.emulator.sandbox.bubblewrap import Sandbox
-from harness.runbooks.execution.script_run import SANDBOX, run_script
+from harness.runbooks.execution.result import SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from harness.cluster.spec import ClusterSpec
 
 def signal_and_start(sandbox, start=Sandbox.start_script):

@@ -14,7 +14,8 @@ from harness.gate.subject import Subject
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.verdict import Verdict
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.messages import mentions

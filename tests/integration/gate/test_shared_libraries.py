@@ -12,7 +12,8 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.gate_programs import in_a_sandbox
 from tests.support.paths import ROOT

@@ -9,11 +9,11 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.gate.report.text import gate_data
+from harness.gate.report.json_data import gate_data
 from harness.gate.script_stages import gate_program
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
-from harness.rehearsal.old_files import OLD_FILES
+from harness.rehearsal.faults.initial import OLD_FILES
 from tests.support.cli import ovnswap
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("faults_of_0_6")]

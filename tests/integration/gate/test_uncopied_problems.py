@@ -15,11 +15,10 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.pasted.cluster_spec import spec_from_files
-from harness.pasted.uncopied import INCOMPLETE_CHANGE
+from harness.pasted.cluster_spec import INCOMPLETE_CHANGE, spec_from_files
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Kick
-from harness.report.uncopied_problems import UNCOPIED_LABEL
+from harness.report.rehearsal.lab import UNCOPIED_LABEL
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.pasted.outputs import status

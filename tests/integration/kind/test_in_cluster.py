@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import DATABASES, Database
-from harness.cluster.backup_file import read_backup
+from harness.cluster.backups.backup_file import read_backup
 from harness.cluster.run_record import CONTINUED, DONE
 from harness.errors import ExitCode
 from harness.executors.kind.executor import KindExecutor
 from harness.operations.connection import read_lock
-from harness.operations.history import read_run_record
+from harness.operations.journals import read_run_record
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RollNextPod

@@ -12,7 +12,8 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kubectl import InProcessKubectl, KubectlResult, NeedsRealKubectl
 from harness.emulator.sandbox import bubblewrap
-from harness.runbooks.execution import script_run
+from harness.runbooks.execution import result as execution_result
+from harness.runbooks.execution import sandbox_lab, script_run
 from tests.support.lab.kubectl_commands import FIRST_POD, GROUPS, KUBECTL, NB_SOCKET, KubectlCase
 from tests.support.lab.session import needs_kubectl
 
@@ -85,7 +86,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
     path = folder / "script.sh"
     path.write_text("".join(f"echo '=='\n{line.command} 2>&1\necho \"code $?\"\n" for line in lines), encoding="utf-8")
     run = script_run.run_script(
-        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), execution_method=script_run.SANDBOX
+        path, ClusterSpec(spares=1, versions=V1_13_OVS_3_1), execution_method=execution_result.SANDBOX
     )
     assert run.code == 0
     output = re.sub(r" {2,}", "  ", VARIABLE_OUTPUT.sub("TIME", run.output))
@@ -97,7 +98,7 @@ def run_commands(folder: Path, lines: Sequence[KubectlCase]) -> tuple[list[str],
 @pytest.mark.sampled("what the lab says in kubectl's place", 4)
 @pytest.mark.parametrize("group", ALL_GROUPS)
 def test_in_process_kubectl_matches_real_kubectl(group: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(script_run, "MAX_OUTPUT_BYTES", 10_000_000)
+    monkeypatch.setattr(sandbox_lab, "MAX_OUTPUT_BYTES", 10_000_000)
     handled, original_run = [], InProcessKubectl.run
 
     async def noted(self: InProcessKubectl, arguments: Sequence[str]) -> KubectlResult:

@@ -13,8 +13,7 @@ import pytest
 
 from harness import executors
 from harness.cluster import CENTRAL, Database
-from harness.cluster.backups.copy_scripts import as_one_line
-from harness.cluster.backups.restore_scripts import REPLACE_ROWS
+from harness.cluster.backups.scripts import REPLACE_ROWS, as_one_line
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.clock import LabClock
 from harness.emulator.kube.objects import LabObjects

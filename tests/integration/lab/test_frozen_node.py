@@ -18,7 +18,7 @@ from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.emulator.nodes.containers import Containers
 from harness.executors import kube
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.runner.session import MonitoredExecutor
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import Lab, start_lab

@@ -11,8 +11,7 @@ import pytest
 
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.logs.lines import parse_log_line
-from harness.cluster.logs.severity import Severity
+from harness.cluster.log_lines import Severity, parse_log_line
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 from tests.support.lab.session import Lab, start_lab

@@ -17,7 +17,7 @@ from harness.emulator.server.app import ApiServer
 from harness.executors import create
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.lab.session import needs_kubectl
 from tests.support.truth.two_clusters import create_other_lab, read_uid

@@ -14,7 +14,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import run_record
 from harness.cluster.spec import ClusterSpec
-from harness.emulator import client, practice_report
+from harness.emulator import practice_report, running_labs
 from harness.emulator.clock import LabClock
 from harness.emulator.nodes.backends import prepare
 from harness.emulator.practice import EARLIEST_FAULT, LATEST_FAULT, PracticeSession
@@ -145,14 +145,14 @@ def test_same_seed_selects_same_surprise_fault(cluster: SimulatedExecutor) -> No
 def test_lab_client_can_query_status_and_inject_faults(lab: Lab) -> None:
     practice = lab.server.call_between_requests(lambda: PracticeSession(lab.cluster, lab.server.clock))
     lab.server.lab_endpoints |= {"status": practice.status, "fault": practice.inject_fault}
-    folder = client.find_running_lab({})
+    folder = running_labs.find_running_lab({})
     assert folder == lab.folder
-    assert re.match(r"client: .*\bnb \d", client.send_request(folder, "status", {})["lines"][-1])
-    assert client.send_request(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {
+    assert re.match(r"client: .*\bnb \d", running_labs.send_request(folder, "status", {})["lines"][-1])
+    assert running_labs.send_request(folder, "fault", {"fault": "pause", "nodes": ["kube-ovn-control-plane"]}) == {
         "changed": True
     }
     with pytest.raises(BadInput, match=r"'x'.*-> .*\bpause\b"):
-        client.send_request(folder, "fault", {"fault": "x"})
+        running_labs.send_request(folder, "fault", {"fault": "x"})
 
 
 def test_lab_status_is_not_positive_while_file_is_missing_or_port_is_blocked(lab: Lab) -> None:

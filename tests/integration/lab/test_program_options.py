@@ -22,7 +22,8 @@ from harness.emulator.clock import ScriptClock
 from harness.emulator.nodes.backends import prepare
 from harness.emulator.nodes.containers import NODE_SHELL_NAMESPACE
 from harness.emulator.operator_shell import OperatorShell, run_to_completion
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX
+from harness.runbooks.execution.script_run import run_script
 from harness.shell.errors import Unknown
 from harness.shell.filesystem import as_bytes
 from harness.shell.interpreter import Ended, Input, Streams

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 from hypothesis import event, given, reject, seed, settings
 
-from harness.emulator.helm.errors import RejectedByHelm, UnsupportedHelmInput
-from harness.emulator.helm.values_file import merge_values
+from harness.emulator.helm.command import RejectedByHelm, UnsupportedHelmInput
+from harness.emulator.helm.values import merge_values
 from tests.support import helm
 from tests.support.lab import real_kubernetes
 from tests.support.lab.session import start_lab

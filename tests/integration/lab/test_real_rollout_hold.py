@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from harness.cluster import rollout_hold, saved_fields
+from harness.cluster import rollouts, saved_fields
 from tests.support.fake_kube.cluster import DefaultChoices, Lab
 from tests.support.lab import real_kubernetes
 
@@ -81,10 +81,10 @@ class Rollout:
 
 def test_hold_replaces_first_pod_and_pause_restores_settings(server):
     rollout = Rollout(server, "held")
-    rollout.patch(rollout_hold.build_hold_patch(600))
+    rollout.patch(rollouts.build_hold_patch(600))
     # The new pod is Ready but not available, so maxUnavailable lets the controller delete no other pod.
     delayed = rollout.settle(available=REPLICAS - 1, updated=1)
-    rollout.patch(rollout_hold.build_pause_patch(saved_fields.read_trusted(delayed)))
+    rollout.patch(rollouts.build_pause_patch(saved_fields.read_trusted(delayed)))
     paused = rollout.settle(available=REPLICAS, updated=1)
     assert (paused["spec"]["minReadySeconds"], paused["spec"]["progressDeadlineSeconds"]) == (30, 600)
     assert not [key for key in paused["metadata"]["annotations"] if key.startswith("ovnswap/")]
@@ -99,9 +99,9 @@ def test_resume_without_hold_replaces_every_pod(server):
 def hold_second_pod_on_server(server, name):
     """Replace one pod, resume the rollout with a long minReadySeconds, and return the number of outdated pods."""
     rollout = Rollout(server, name)
-    rollout.patch(rollout_hold.build_hold_patch(600))
+    rollout.patch(rollouts.build_hold_patch(600))
     delayed = rollout.settle(available=REPLICAS - 1, updated=1)
-    rollout.patch(rollout_hold.build_pause_patch(saved_fields.read_trusted(delayed)))
+    rollout.patch(rollouts.build_pause_patch(saved_fields.read_trusted(delayed)))
     rollout.settle(available=REPLICAS, updated=1)
     rollout.patch(HOLD_LATER_POD)
     return rollout.count_outdated_pods()

@@ -17,7 +17,8 @@ from harness.emulator.sandbox import bubblewrap
 from harness.errors import BadInput
 from harness.rehearsal.case import PlannedFault, Position
 from harness.runbooks.execution import program as execution_program
-from harness.runbooks.execution import script_run
+from harness.runbooks.execution import result as execution_result
+from harness.runbooks.execution import sandbox_lab, script_run
 from harness.runbooks.execution.program import runbook_to_script
 from harness.runbooks.formats.source_file import interpreter_command
 from tests.support.cli import error_message, ovnswap
@@ -66,7 +67,7 @@ def test_sandboxed_script_cannot_affect_or_read_host(tmp_path: Path, monkeypatch
         run = script_run.run_script(
             write_script(tmp_path, text),
             ClusterSpec(members=1, versions=V1_13_OVS_3_1),
-            execution_method=script_run.SANDBOX,
+            execution_method=execution_result.SANDBOX,
         )
         assert bystander.poll() is None
     finally:
@@ -237,7 +238,7 @@ EXPECTED_FAILURES = {
 def test_sample_script_gets_expected_verdict(name: str) -> None:
     program = interpreter_command(SCRIPTS_DIR / name, (SCRIPTS_DIR / name).read_text())[0]
     if shutil.which(program) is None or (name.endswith("by_module.yml") and not has_ansible_kubernetes_collection()):
-        fix = script_run.INSTALL_COMMANDS.get(program, "install it")
+        fix = sandbox_lab.INSTALL_COMMANDS.get(program, "install it")
         pytest.skip(f"{program} or one of its modules is not installed: {fix}")
     run = script_run.run_script(SCRIPTS_DIR / name, SPEC)
     first = run.failures[0] if run.failures else ""

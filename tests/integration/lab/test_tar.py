@@ -12,7 +12,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
-from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.shell.execution import interpret, run_in_bash
 
 pytestmark = pytest.mark.slow

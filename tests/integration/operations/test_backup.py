@@ -15,16 +15,16 @@ import pytest
 
 from harness import ClusterRef, back_up_cluster
 from harness.cluster import DATABASES, Database
-from harness.cluster.backup_file import as_standalone, find_damage
+from harness.cluster.backups.backup_file import as_standalone, find_damage
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.names import COPY_DIRECTORY
 from harness.errors import BadInput, ExitCode, Locked, Refused
 from harness.executor import Reply
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations import backup
-from harness.operations.backup_store import LOCK_FILE, STAGING_DIRECTORY, BackupStore, open_store
-from harness.util import private_files
+from harness.operations.backups import create as backups_create
+from harness.operations.backups.store import LOCK_FILE, STAGING_DIRECTORY, BackupStore, open_store
+from harness.util import files
 from tests.support.backups import insert, write_backup
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
@@ -78,7 +78,7 @@ class Backups:
 
 @pytest.fixture
 def backups(operators, tmp_path, monkeypatch) -> Backups:
-    monkeypatch.setattr(backup, "LEADER_TIMEOUT", 4.0)
+    monkeypatch.setattr(backups_create, "LEADER_TIMEOUT", 4.0)
     client = operators.lab.client()
     client.start()
     operators.lab.sleep(1)
@@ -198,7 +198,7 @@ def test_backup_removes_leftovers_of_killed_backup(backups):
     assert set(backups.directory.iterdir()) == {backups.directory / LOCK_FILE, old, Path(result["directory"])}
 
 
-@pytest.mark.parametrize(("module", "function"), [(private_files, "write"), (os, "fsync")], ids=["write", "fsync"])
+@pytest.mark.parametrize(("module", "function"), [(files, "write"), (os, "fsync")], ids=["write", "fsync"])
 def test_full_disk_keeps_old_backups(backups, monkeypatch, module, function):
     def fail(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -239,7 +239,7 @@ def test_backup_is_refused_without_quorum(backups):
 
 
 def test_backup_waits_for_election(backups, monkeypatch):
-    monkeypatch.setattr(backup, "LEADER_TIMEOUT", 30.0)
+    monkeypatch.setattr(backups_create, "LEADER_TIMEOUT", 30.0)
     lab = backups.operators.lab
     leader = lab.view().leader(NB)[0]
     lab.inject(Fault(FaultKind.NODE_DOWN, (leader,)))

@@ -10,7 +10,7 @@ from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.executors.kube import client_ports
+from harness.executors.kube import ovsdb_commands
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.tape import Tape
 from tests.support.cli import error_message
@@ -126,7 +126,7 @@ def test_status_and_verify_fail_only_while_port_is_blocked(lab, operators):
 
 
 def test_check_that_cannot_run_is_reported_and_does_not_block(lab, operators, monkeypatch):
-    monkeypatch.setattr(client_ports, "PROBE_SCRIPT", "echo 'sh: cannot fork' >&2; exit 2")
+    monkeypatch.setattr(ovsdb_commands, "PROBE_SCRIPT", "echo 'sh: cannot fork' >&2; exit 2")
     result = operators.type("apply", "replace", B, "--with", D, *OPTIONS)
     assert result.exit_code == ExitCode.OK
     assert any("cannot fork" in warning for warning in labeled(result.stdout, "warning"))

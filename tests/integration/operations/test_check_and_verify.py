@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import Database, backup_file
+from harness.cluster import Database
+from harness.cluster.backups import backup_file
 from harness.errors import ExitCode
 from harness.rehearsal.faults.catalogue import FAULTS
 from tests.support.cli import OLD_NODE, SIM, TEXT, error_message, ovnswap

@@ -9,7 +9,7 @@ import pytest
 
 from harness.cluster import Database
 from harness.errors import ExitCode
-from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
+from harness.procedures.diagnosis.conditions.clients import CLIENT_CANNOT_CONNECT
 from tests.support.operations.operators import Operators
 from tests.support.truth.advice import run_state
 from tests.support.truth.advice_writes import can_controller_write

@@ -14,14 +14,14 @@ from contextlib import suppress
 
 import pytest
 
-from harness.operations.custom.command_process import CommandProcess, Watchdog
+from harness.operations.custom.local_commands import CommandProcess, Watchdog
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
 PARENT = """
 import signal, sys
-from harness.operations.custom.command_process import CommandProcess, Watchdog
+from harness.operations.custom.local_commands import CommandProcess, Watchdog
 
 signal.signal(signal.SIGINT, lambda *_: None)  # A run handles the first Ctrl-C.
 process = CommandProcess(tuple(sys.argv[1:]), Watchdog(), print)

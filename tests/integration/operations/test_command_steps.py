@@ -13,7 +13,7 @@ from harness import run
 from harness.errors import ExitCode, StepFailed
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations.connection import ClusterRef
-from harness.operations.custom import step_records
+from harness.operations.custom import own_steps
 from harness.procedures import steps
 from tests.support import team_procedures
 from tests.support.operations.operators import LEASE, Killed
@@ -56,7 +56,7 @@ def members(operators):
 
 def kill_at_step(operators, number, kind, *arguments):
     """Kill the run at the start of a step, or at its end, before that is recorded."""
-    watch = step_records.StepRecorder.watch
+    watch = own_steps.StepRecorder.watch
 
     def watch_or_die(recorder, progress):
         assert progress.total <= MAX_STEPS
@@ -65,7 +65,7 @@ def kill_at_step(operators, number, kind, *arguments):
         watch(recorder, progress)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(step_records.StepRecorder, "watch", watch_or_die)
+        patch.setattr(own_steps.StepRecorder, "watch", watch_or_die)
         operators.killed_at("no such step", *arguments)
     operators.lab.sleep(90)
 

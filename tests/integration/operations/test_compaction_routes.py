@@ -13,7 +13,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, NothingToDo
 from harness.procedures import steps
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import run

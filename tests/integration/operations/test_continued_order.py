@@ -12,7 +12,7 @@ from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import steps
-from harness.procedures.planning.transfer_notes import KICK_FIRST_DRAWBACK
+from harness.procedures.planning.change_notes import KICK_FIRST_DRAWBACK
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Progress, Runner
 from tests.support.views import names_of

@@ -11,12 +11,12 @@ import pytest
 
 from harness import scenario
 from harness.cluster import Fact, Versions
-from harness.cluster.ovs_restart.deferred_lists import count_required_members
+from harness.cluster.client_lists import count_required_members
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, NothingToDo, Refused
 from harness.export.script import required_functions
 from harness.procedures import guarded, steps
-from harness.procedures.remedies import RemedyFinder
+from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import Case
 from harness.rehearsal.durations import build_matching_spec

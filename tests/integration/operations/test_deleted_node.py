@@ -17,7 +17,7 @@ from harness.errors import BadInput, ExitCode, Refused
 from harness.executor import Reply
 from harness.executors.kube import lease
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.operations._deleted_nodes import with_inferred_address
+from harness.operations.unfinished_runs import with_inferred_address
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Remove
 from tests.support.cli import error_of

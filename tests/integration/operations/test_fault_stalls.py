@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.cluster import Versions, northd_lock
+from harness.cluster import Versions, northd
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from harness.rehearsal import single_run
@@ -65,13 +65,13 @@ def test_limit_is_exceeded_if_scale_down_can_delete_failed_member(monkeypatch):
 
 
 def test_limit_is_exceeded_if_failed_member_keeps_northd_lock(monkeypatch):
-    monkeypatch.setattr(northd_lock, "find_pods_of_failed_members", lambda _view: [])
+    monkeypatch.setattr(northd, "find_pods_of_failed_members", lambda _view: [])
     assert describe_excess(build_case("add", FULL_DISK_OF_LOCK_HOLDER)) is not None
 
 
 def test_simulated_sb_gets_rows_from_northd_that_reports_being_active(monkeypatch):
     # Without this handover, a pod that lacks the leader of nb is the only one to run when sb elects its next leader.
-    monkeypatch.setattr(northd_lock, "find_pods_of_failed_members", lambda _view: [])
+    monkeypatch.setattr(northd, "find_pods_of_failed_members", lambda _view: [])
     run = single_run.run(build_case("replace-leader", f"19:before:disk-full@{SECOND}"))
     # The new node's ovn-northd takes the lock 79 s after the fault. The other one never lists the leader.
     assert MARGIN < run.stalls[1] < 90

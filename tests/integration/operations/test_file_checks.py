@@ -7,7 +7,7 @@ import json
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.file_check import MAX_CHECK_ATTEMPTS
+from harness.cluster.file_checks import MAX_CHECK_ATTEMPTS
 from harness.emulator.nodes.containers import Containers
 from harness.errors import ExitCode
 

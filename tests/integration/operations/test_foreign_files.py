@@ -12,7 +12,7 @@ from harness.cluster.preflight import WARN
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner.runner import run
 from tests.support.operations.backend_adapter import RECENT

@@ -23,8 +23,8 @@ from harness.executors.backend import ApiRequestError
 from harness.executors.kube import lease
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
-from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Remove, ResumeRollout, RollNextPod, Scale
 from harness.runner import Progress, run

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL, Database
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executor import Reply

@@ -19,9 +19,9 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NothingToDo, OvnswapError, Refused, StepFailed
 from harness.export.script import required_functions, step_calls, variable_assignments
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
-from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import AwaitInOrder, AwaitVoter, SetAside
 from harness.runner.end_check import check_end_state, wait_until_settled

@@ -17,10 +17,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode, NothingToDo
 from harness.export.script import required_functions
 from harness.procedures import guarded, steps
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.recover import recover
-from harness.procedures.recovery.reconnection import RECONNECT_NOTE
+from harness.procedures.recovery.final_steps import RECONNECT_NOTE
 from harness.runner import run
 from harness.tape import Tape
 from tests.support.operations.operators import Operators

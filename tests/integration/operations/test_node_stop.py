@@ -8,16 +8,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cli.commands import _stop
+from harness.cli import node_stop
 from harness.cluster import DATABASES
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.errors import BadInput, ExitCode, Locked
 from harness.executors.backend import ApiRequestError
 from harness.executors.kube.executor import KubernetesExecutor
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
+from harness.executors.kube.lease import StopReservation
 from harness.executors.kube.node_directory import NodeDirectories
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
-from harness.executors.kube.reservation import StopReservation
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi
 from tests.support.operations.operators import LEASE, Killed
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(autouse=True)
 def virtual_time(operators, monkeypatch) -> None:
-    monkeypatch.setattr(_stop, "time", SimpleNamespace(monotonic=operators.lab.now, sleep=operators.lab.sleep))
+    monkeypatch.setattr(node_stop, "time", SimpleNamespace(monotonic=operators.lab.now, sleep=operators.lab.sleep))
 
 
 def refusals(operators, command: str, *arguments: str) -> set[str]:

@@ -9,18 +9,18 @@ import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
 from harness import Plan, scenario
-from harness.cluster import CENTRAL, Database, nb_leader, northd_lock
+from harness.cluster import CENTRAL, Database, nb_leader, northd
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Inconclusive
 from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.migrations.schedules import FIXED_TIES
+from harness.migrations import FIXED_TIES
 from harness.procedures import guarded
 from harness.procedures.membership import PlanOptions
 from harness.procedures.steps import Remove, RollNextPod
 from harness.procedures.steps.leadership import transfer_leadership_away
-from harness.procedures.steps.northd_handover import (
+from harness.procedures.steps.transfer import (
     Handover,
     can_postpone_nb_transfer,
     follow_leaders,
@@ -174,7 +174,7 @@ def test_new_node_is_preferred_sb_leader_only_while_other_pods_do_not_list_it(la
 
 
 def test_handover_is_needed_only_before_leader_stops(lab):
-    needed = {node for node in OUTDATED if northd_lock.is_handover_needed(lab.view(), [node])}
+    needed = {node for node in OUTDATED if northd.is_handover_needed(lab.view(), [node])}
     assert needed == {scenario.leader(lab, database) for database in Database}
 
 

@@ -12,7 +12,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import ABORTED, STARTED, RunRecord
 from harness.errors import ExitCode
 from harness.executors.kube.lease import LeaseLock
-from harness.operations._returned_nodes import without_returned_nodes
+from harness.operations.unfinished_runs import without_returned_nodes
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import ClearFiles
 from harness.runner import run

@@ -12,7 +12,7 @@ pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import Reply
-from harness.executors.kube import _port_access, discovery
+from harness.executors.kube import discovery, port_access
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import RemoveOutdatedPorts
@@ -67,7 +67,7 @@ def test_step_deletes_ports_that_restore_brings_back(operators, ports, tmp_path,
 
 
 def test_step_reads_every_page_of_pods(ports, monkeypatch):
-    monkeypatch.setattr(_port_access, "PAGE_SIZE", 1)
+    monkeypatch.setattr(port_access, "PAGE_SIZE", 1)
     assert not any(run_step(ports.lab).as_dict().values())
     assert len(ports.read_ports()) == 3
 

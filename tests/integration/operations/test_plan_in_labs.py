@@ -17,7 +17,7 @@ from harness.executor import LabExecutor
 from harness.pasted import cluster_spec
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.paths import TRANSCRIPTS_DIR
 

@@ -13,7 +13,7 @@ import pytest
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.executor import Reply
-from harness.operations._logs.evidence import add_evidence
+from harness.operations.inspection import add_evidence
 from harness.procedures.diagnosis import findings
 from tests.support.certificates import BUNDLES, install_certificates
 from tests.support.views import healthy

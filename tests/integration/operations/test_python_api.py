@@ -29,7 +29,7 @@ from harness.cli.options.verbs import VERBS
 from harness.cluster import health
 from harness.errors import Interrupted
 from harness.operations import changes
-from harness.operations.history import read_run_record
+from harness.operations.journals import read_run_record
 from tests.support.operations.operators import Operators
 from tests.support.paths import ROOT
 

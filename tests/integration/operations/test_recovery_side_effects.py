@@ -17,7 +17,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.names import MONITOR
 from harness.errors import ExitCode, NothingToDo
 from harness.invariants import Monitor, RunContext
-from harness.invariants.raft import OneClusterId
+from harness.invariants.raft_membership import OneClusterId
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.recover import recover
 from harness.procedures.steps import ConfirmEnd, SetEnv

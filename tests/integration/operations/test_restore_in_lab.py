@@ -8,7 +8,7 @@ import pytest
 
 from harness import run
 from harness.cluster import Database
-from harness.cluster.backup_file import MAX_BACKUP_BYTES, as_standalone, read_backup
+from harness.cluster.backups.backup_file import MAX_BACKUP_BYTES, as_standalone, read_backup
 from harness.errors import BadInput, ExitCode
 from harness.procedures.restore import restore
 from tests.support.operations.backend_adapter import connect_kube_executor

@@ -14,9 +14,9 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.run_record import RunRecord, dump, load
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.executor import Reply
-from harness.operations._unfinished_runs import resume_advice
 from harness.operations.changes import AT_SAFE_POINT
 from harness.operations.history import rollback_request
+from harness.operations.unfinished_runs import resume_advice
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
 from harness.runner.write_probe import WriteProbe

@@ -10,8 +10,8 @@ import pytest
 from harness.cluster import CENTRAL, run_record
 from harness.cluster.run_record import ABORTED, DONE, RUNNING, STOPPED, RunRecord
 from harness.errors import ExitCode
+from harness.export.commands import find_closing_step, format_closing_command
 from harness.export.markdown import render_runbook
-from harness.export.reversed_runs import find_closing_step, format_closing_command
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import run
 from tests.support.operations.operators import LEASE, Operators

@@ -16,13 +16,13 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, Database, NodeFiles, Versions
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.ports.owners import OwnerResource
+from harness.cluster.nb_ports import OwnerResource
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
 from harness.executors.kube import pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.procedures.steps.port_comparison import read_owners
+from harness.procedures.steps.ports import read_owners
 from tests.support.operations.operators import Operators
 from tests.support.operations.pod_ports import SimulatedPodPorts, build_pod
 from tests.support.truth.faults import left_files
@@ -274,7 +274,7 @@ def test_dead_worker_may_not_be_deleted_if_pods_cannot_be_listed(start, monkeypa
     def deny_pods(access, resources):
         return replace(read_owners(access, set(resources) - {OwnerResource.PODS}), denied=[OwnerResource.PODS])
 
-    monkeypatch.setattr("harness.operations._deletion_evidence.read_owners", deny_pods)
+    monkeypatch.setattr("harness.operations.node_stop.read_owners", deny_pods)
     assert check_deletion(operators, D) == (3, "refused")
 
 

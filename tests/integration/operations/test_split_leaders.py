@@ -7,14 +7,14 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.cluster.event_tags import EventKind
+from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.diagnosis import findings
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import idle_cluster_case
 from harness.rehearsal.replay import replay_case
-from harness.runner import Runner, _split_leaders
+from harness.runner import Runner, start_guard
 from tests.support.messages import mentions
 from tests.support.truth.fault_stalls import FIRST, FOURTH, MARGIN, SECOND, THIRD, V1_15_24
 
@@ -43,7 +43,7 @@ def warnings(monkeypatch):
 
 @pytest.fixture
 def leader_cannot_return(monkeypatch):
-    monkeypatch.setattr(_split_leaders, "can_end_stall", lambda _view: False)
+    monkeypatch.setattr(start_guard, "can_end_stall", lambda _view: False)
 
 
 def test_run_ends_stall_while_node_is_down_although_transfer_can_cost_quorum(warnings):

@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from harness.cluster import CENTRAL, Versions, rollout_hold, saved_fields
+from harness.cluster import CENTRAL, Versions, rollouts, saved_fields
 from harness.cluster.spec import ClusterSpec
 from harness.procedures import guarded
 from harness.tape import Tape
@@ -52,10 +52,10 @@ def test_change_keeps_progress_deadline_despite_stale_annotation(lab, tmp_path, 
 
 
 def test_view_has_saved_deadline_only_while_hold_overrides_it(lab):
-    patch_central(lab, rollout_hold.build_hold_patch(450))
-    assert rollout_hold.read_progress_deadline(lab.view().workload(CENTRAL)) == 450
+    patch_central(lab, rollouts.build_hold_patch(450))
+    assert rollouts.read_progress_deadline(lab.view().workload(CENTRAL)) == 450
     patch_central(lab, {"spec": {"minReadySeconds": 0, "progressDeadlineSeconds": 2400}})
-    assert rollout_hold.read_progress_deadline(lab.view().workload(CENTRAL)) == 2400
+    assert rollouts.read_progress_deadline(lab.view().workload(CENTRAL)) == 2400
 
 
 def test_replicasets_count_available_pods_with_their_own_min_ready_seconds(lab):

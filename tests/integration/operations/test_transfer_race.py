@@ -14,7 +14,7 @@ from ci.pinned import V1_16_2
 from fake_kube import leader_checker
 from fake_kube.profile import DuplicateLeader, kube_ovn_profile
 from harness import scenario
-from harness.cli.commands import _stop
+from harness.cli import node_stop
 from harness.cluster import DATABASES, Database, health, transfer_risk
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import CHART_V2_VERSION_COMPATIBILITY, ClusterSpec
@@ -22,8 +22,8 @@ from harness.executors.sim.executor import SimulatedExecutor
 from harness.export.guarded_commands import add_checks
 from harness.export.script import required_functions
 from harness.procedures import guarded
+from harness.procedures.rules.catalogue import OTHERS_HEALTHY
 from harness.procedures.rules.printed import RuleCheck
-from harness.procedures.safety_rules import OTHERS_HEALTHY
 from harness.procedures.steps import KeepPodForLast
 from harness.procedures.steps.transfer import request_transfer
 from harness.tape import Edit, Tape
@@ -167,7 +167,7 @@ def test_removal_loses_quorum_if_route_takes_transfers_for_harmless(route, monke
 
 @pytest.mark.usefixtures("every_transfer_races")
 def test_apply_stop_returns_only_after_former_leader_is_back(lab, tmp_path, monkeypatch):
-    monkeypatch.setattr(_stop, "time", SimpleNamespace(monotonic=lab.now, sleep=lab.sleep))
+    monkeypatch.setattr(node_stop, "time", SimpleNamespace(monotonic=lab.now, sleep=lab.sleep))
     result = Operators(lab, tmp_path, monkeypatch).type("apply", "stop", A, "-o", "json")
     assert json.loads(result.stdout)["mayStop"], result.output
     assert count_restarts(lab) == {A: 1}
@@ -177,7 +177,7 @@ def test_apply_stop_returns_only_after_former_leader_is_back(lab, tmp_path, monk
 
 def test_apply_stop_makes_no_transfer_that_could_cost_quorum(tmp_path, monkeypatch):
     with closing(SimulatedExecutor(replace(CHART_V1, members=2))) as lab:
-        monkeypatch.setattr(_stop, "time", SimpleNamespace(monotonic=lab.now, sleep=lab.sleep))
+        monkeypatch.setattr(node_stop, "time", SimpleNamespace(monotonic=lab.now, sleep=lab.sleep))
         result = Operators(lab, tmp_path, monkeypatch).type("apply", "stop", A, "--accept-stall", "-o", "json")
         assert json.loads(result.stdout)["mayStop"], result.output
         assert {scenario.leader(lab, database) for database in DATABASES} == {A}

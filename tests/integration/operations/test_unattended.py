@@ -20,7 +20,7 @@ from harness.executors.backend import ApiRequestError
 from harness.executors.kube import lease
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.invariants import Violation
-from harness.operations import execution, own_node, settings
+from harness.operations import apply, execution, settings
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import end_check
 from tests.support.cli import error_of, ovnswap
@@ -258,7 +258,7 @@ def test_unattended_rejects_lab() -> None:
 
 @pytest.mark.parametrize("target", ["name", "address"])
 def test_pod_refuses_to_remove_own_node(operators: Operators, monkeypatch: pytest.MonkeyPatch, target: str) -> None:
-    monkeypatch.setenv(own_node.NODE_NAME_VARIABLE, OLD)
+    monkeypatch.setenv(apply.NODE_NAME_VARIABLE, OLD)
     node = OLD if target == "name" else operators.lab.view().node(OLD).address
     before = cluster_state(operators)
     assert mentions(error_of(operators.type("apply", "replace", node, *JOB[3:]), Refused).seen, OLD)
@@ -273,5 +273,5 @@ def test_host_name_identifies_own_node_only_in_pod(operators: Operators, monkeyp
 
 
 def test_pod_may_run_on_new_node(operators: Operators, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(own_node.NODE_NAME_VARIABLE, SPARE)
+    monkeypatch.setenv(apply.NODE_NAME_VARIABLE, SPARE)
     assert run_pod(operators, "--until", "1").exit_code == ExitCode.STOPPED_SAFE

@@ -14,7 +14,7 @@ from harness.errors import ExitCode
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.diagnosis.exec_advice import ACCESS_ADVICE
+from harness.procedures.diagnosis.conditions.access import ACCESS_ADVICE
 from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl

@@ -10,7 +10,7 @@ import pytest
 from harness import executors
 from harness.cluster import Database, Versions
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.file_problem import FileState
+from harness.cluster.file_states import FileState
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.nodes.containers import Containers
 from harness.errors import ExitCode, StepFailed

@@ -7,7 +7,7 @@ from contextlib import closing, nullcontext, suppress
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.cluster import Database, northd_lock
+from harness.cluster import Database, northd
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
@@ -15,13 +15,13 @@ from harness.executor import Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures import guarded
 from harness.procedures.steps import PauseRollout
-from harness.procedures.steps.northd_handover import is_lock_stuck
+from harness.procedures.steps.transfer import is_lock_stuck
 from harness.rehearsal import single_run
 from harness.rehearsal.control_run import idle_cluster_case
 from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.verdict import Verdict
 from harness.runner import Runner
-from harness.runner._lock_guard import LockGuard
+from harness.runner.guards import LockGuard
 from harness.scenario import leader
 from tests.support.northd_lock import give_lock_to_follower
 
@@ -67,7 +67,7 @@ def replace_with_fault(lab, fault):
 
 def is_stuck(lab):
     view = lab.view()
-    return is_lock_stuck(lab, view, northd_lock.find_unresponsive_hosts(view))
+    return is_lock_stuck(lab, view, northd.find_unresponsive_hosts(view))
 
 
 @pytest.mark.parametrize("kind", [FaultKind.NODE_DOWN, FaultKind.PARTITION, FaultKind.PAUSE])

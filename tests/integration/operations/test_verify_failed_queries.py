@@ -10,10 +10,10 @@ from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube import pod_exec
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
-from harness.operations._logs.pod_evidence import build_script
+from harness.operations.inspection import build_script
 from tests.support.cli import ovnswap
 from tests.support.operations.backend_adapter import finished_job
 from tests.support.operations.operators import Operators

@@ -14,7 +14,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.kube import pod_exec
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.tape import Tape
 from tests.support.cli import ovnswap

@@ -16,7 +16,7 @@ from harness.cluster.run_record import DONE, RUNNING, STOPPED, RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.export.script import render_script
-from harness.procedures.custom.pending_steps import PendingSteps
+from harness.procedures.custom.own_steps import PendingSteps
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RunCommand
 from harness.runner import run

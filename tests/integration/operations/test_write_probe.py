@@ -23,7 +23,7 @@ from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded
 from harness.report.run_outcome import client_lines
 from harness.runner import write_probe
-from harness.runner.final_write import await_write
+from harness.runner.evaluation import await_write
 from harness.runner.write_probe import PodCommandRunner, WriteProbe
 from tests.support.cli import OLD_NODE, error_message
 from tests.support.messages import mentions

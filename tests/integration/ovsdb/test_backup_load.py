@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster.backups.copy_scripts import MAX_SMALL_FILE_KIB
+from harness.cluster.backups.scripts import MAX_SMALL_FILE_KIB
 from harness.cluster.preflight import OK
 from harness.executors.kube import ovsdb_commands
 from harness.operations.backups.files import verify_backups

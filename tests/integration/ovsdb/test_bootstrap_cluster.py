@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.backups.restore_scripts import STAGE
+from harness.cluster.backups.scripts import STAGE
 from harness.cluster.database_copy import LAST_COPY
 from harness.executors.kube.node_directory import BOOTSTRAP_SCRIPT
 from harness.procedures.steps import FoundCluster

@@ -10,14 +10,13 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
 from harness.cluster import DATABASES, health
-from harness.cluster.client_ports.probes import PortState
-from harness.cluster.client_ports.script import PROBE_SCRIPT, parse_probe
+from harness.cluster.client_port_probes import PROBE_SCRIPT, PortState, parse_probe
 from harness.cluster.faults import Fault, FaultKind
 from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 from harness.executor import Capability
 from harness.invariants import liveness
-from harness.runner import final_write
+from harness.runner import evaluation
 from tests.support.cli import error_message, ovnswap
 from tests.support.messages import mentions
 from tests.support.operations.step_hooks import call_before_steps
@@ -141,7 +140,7 @@ def test_apply_fails_if_write_probe_never_reaches_sb(tmp_path, monkeypatch):
 
         call_before_steps(monkeypatch, pause_northd)
         monkeypatch.setattr(liveness, "WRITE_RECOVERY_SECONDS", 10.0)
-        monkeypatch.setattr(final_write, "WRITE_RECOVERY_SECONDS", 10.0)
+        monkeypatch.setattr(evaluation, "WRITE_RECOVERY_SECONDS", 10.0)
         options = ("--kubeconfig", str(tmp_path / "config"), "--context", KUBECONFIG_NAME, "--yes", "-o", "json")
         result = ovnswap("apply", "add", spec.node_names()[-1], *options, env=env)
     assert result.stdout, result.stderr

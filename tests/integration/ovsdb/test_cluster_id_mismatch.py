@@ -13,7 +13,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.file_cluster_id import COMPARE_CLUSTER_IDS
+from harness.cluster.file_checks import COMPARE_CLUSTER_IDS
 from harness.emulator.server.app import KUBECONFIG_NAME, ApiServer
 from harness.errors import ExitCode
 from tests.support.backups import insert, write_backup

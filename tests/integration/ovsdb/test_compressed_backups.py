@@ -14,8 +14,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.cluster import backup_file
-from harness.cluster.backups.compression import decompress
+from harness.cluster.backups import backup_file
+from harness.cluster.backups.backup_file import decompress
 from harness.errors import BadInput, Refused
 from harness.procedures.restore import restore
 from harness.procedures.steps import RestoreBackup, StageBackup

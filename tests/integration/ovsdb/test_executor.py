@@ -22,7 +22,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executor import Capability
-from harness.executors.ovsdb import linux, run_directories
+from harness.executors.ovsdb import processes, run_directories
 from harness.executors.ovsdb.executor import OvsdbExecutor
 from harness.executors.ovsdb.requirements import LOOPBACK_VARIABLE, search_path
 from tests.support.messages import addresses_in
@@ -69,7 +69,7 @@ def wait_for_leader(executor: OvsdbExecutor, database: Database) -> str:
 
 def running_pids(pids: list[int]) -> list[int]:
     """Return the PIDs that are still running, excluding zombies."""
-    return [pid for pid in pids if linux.start_ticks(pid) is not None]
+    return [pid for pid in pids if processes.start_ticks(pid) is not None]
 
 
 # -- cluster creation -------------------------------------------------------------------------------------------------
@@ -446,10 +446,10 @@ def test_sigint_cleans_up_running_cluster(run: ChildRun) -> None:
 
 
 def test_sigint_cleans_up_during_cluster_creation(run: ChildRun) -> None:
-    while not linux.processes_with_variable("OVNSWAP_RUN", str(run.directory)):
+    while not processes.processes_with_variable("OVNSWAP_RUN", str(run.directory)):
         assert run.process.poll() is None
     assert "KeyboardInterrupt" in run.stop_with_signal(signal.SIGINT)
-    assert linux.processes_with_variable("OVNSWAP_RUN", str(run.directory)) == []
+    assert processes.processes_with_variable("OVNSWAP_RUN", str(run.directory)) == []
     assert not run.directory.exists()
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Database, DatabaseCopy
-from harness.cluster.backup_file import as_standalone
-from harness.cluster.file_problem import FileState
-from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
+from harness.cluster.backups.backup_file import as_standalone
+from harness.cluster.file_states import FileState
+from harness.executors.kube.file_checks import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from tests.support.raft_records import LEFT_NOTE
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.backup_file import as_standalone
-from harness.cluster.file_problem import FileState
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT, check_file
+from harness.cluster.backups.backup_file import as_standalone
+from harness.cluster.file_states import FileState
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT, check_file
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from tests.support.raft_records import record
 

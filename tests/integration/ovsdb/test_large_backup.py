@@ -10,7 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster import Database, backup_file
+from harness.cluster import Database
+from harness.cluster.backups import backup_file
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome, ExecResult
 

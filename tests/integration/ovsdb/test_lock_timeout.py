@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster import Database, northd_lock
+from harness.cluster import Database, northd
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
-from harness.procedures.steps.northd_handover import free_lock, is_lock_stuck
+from harness.procedures.steps.transfer import free_lock, is_lock_stuck
 from harness.scenario import leader, move_leadership_away
 from harness.tape import Tape
 from tests.support.northd_lock import find_active_nodes, give_lock_to_follower
@@ -38,7 +38,7 @@ def fail_holder(lab, kind, *, is_clean=False):
     started = lab.now()
 
     def has_successor():
-        return any(northd_lock.ACTIVE_STATUS in lab.control_northd(node, "status").text for node in others)
+        return any(northd.ACTIVE_STATUS in lab.control_northd(node, "status").text for node in others)
 
     def measure_seconds_until_takeover():
         lab.wait(has_successor, 300, "another ovn-northd to become active")
@@ -63,7 +63,7 @@ def test_reconnect_frees_lock_without_election(lab, kind):
 
     def find_view_with_stuck_lock():
         view = lab.view()
-        return view if is_lock_stuck(lab, view, northd_lock.find_unresponsive_hosts(view)) else None
+        return view if is_lock_stuck(lab, view, northd.find_unresponsive_hosts(view)) else None
 
     view = lab.wait(find_view_with_stuck_lock, 60, "the lock to be stuck")
     with pytest.warns(RuntimeWarning, match="held its lock"):

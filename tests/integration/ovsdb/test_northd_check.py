@@ -12,7 +12,7 @@ from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube import discovery
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations.verify import northd
+from harness.operations.verify import cluster
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
 from tests.support.operations.backend_adapter import RECENT
@@ -32,8 +32,8 @@ def test_check_fails_while_every_instance_is_paused(real_ovsdb, tmp_path, monkey
             for node in lab.cluster.spec.node_names():
                 assert lab.cluster.control_northd(node, "pause").ok
             with monkeypatch.context() as patch:
-                patch.setattr(northd, "RECHECK_SECONDS", 0.0)
-                check = northd.verify_northd(view, executor)
+                patch.setattr(cluster, "RECHECK_SECONDS", 0.0)
+                check = cluster.verify_northd(view, executor)
             assert check.verdict == "refused", check
             lab.type(check.commands[0])
-            assert northd.verify_northd(view, executor).verdict == "ok"
+            assert cluster.verify_northd(view, executor).verdict == "ok"

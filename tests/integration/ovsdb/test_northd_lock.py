@@ -11,7 +11,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.northd_lock import NOT_CONNECTED, QUERY, REQUEUE, build_northd_script, is_running
+from harness.cluster.northd import NOT_CONNECTED, REQUEUE, STATUS_COMMANDS, build_northd_script, is_running
 from harness.cluster.spec import ClusterSpec
 from harness.lab import Lab
 
@@ -65,7 +65,7 @@ def test_busy_northd_is_not_left_paused_if_commands_time_out(lab):
 
 def test_query_shows_whether_northd_is_connected_to_leaders(lab):
     def query():
-        return lab.control_northd(NODES[0], *QUERY).text
+        return lab.control_northd(NODES[0], *STATUS_COMMANDS).text
 
     lab.wait(lambda: query().split()[-2:] == ["connected", "connected"] and NOT_CONNECTED not in query(), 300, "northd")
     assert is_running(query())

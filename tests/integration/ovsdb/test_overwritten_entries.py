@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.file_problem import FileProblem, FileState
-from harness.cluster.file_reading import parse_reading
+from harness.cluster.file_checks import parse_reading
+from harness.cluster.file_states import FileProblem, FileState
 from harness.errors import BadInput, ExitCode
 from harness.executors.kube import node_directory
-from harness.executors.kube.file_reader import READ_FILES_SCRIPT, parse_readings
+from harness.executors.kube.file_checks import READ_FILES_SCRIPT, parse_readings
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
-from harness.procedures.recover_damaged import _explain_salvage
+from harness.procedures.recovery.damaged_files import _explain_salvage
 from harness.procedures.steps import CheckCopy
 from tests.support.cli import SIM, error_of, ovnswap
 from tests.support.kept_rows import routes

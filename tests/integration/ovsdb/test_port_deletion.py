@@ -10,9 +10,9 @@ import yaml
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 from harness.cluster.spec import ClusterSpec
-from harness.executors.kube import _port_access, discovery
+from harness.executors.kube import discovery, port_access
 from harness.executors.kube.executor import KubernetesExecutor, open_api
-from harness.operations.backups.port_checks import verify_ports
+from harness.operations.verify.ports import verify_ports
 from harness.procedures.steps import RemoveOutdatedPorts
 from tests.support.lab.kube_backend import CONTEXT
 from tests.support.lab.session import needs_kubectl, start_lab
@@ -76,7 +76,7 @@ def run_step(executor):
 
 @needs_kubectl
 def test_step_keeps_reserved_port_and_prints_working_command_for_port_in_doubt(lab, ports, monkeypatch):
-    monkeypatch.setattr(_port_access, "PAGE_SIZE", 1)
+    monkeypatch.setattr(port_access, "PAGE_SIZE", 1)
     define(lab, "kubeovn.io", "IP", "Cluster")
     define(lab, "kubevirt.io", "VirtualMachine", "Namespaced")
     for name, ip in (("other.default", "10.16.0.99"), ("web.default", "10.16.0.4")):

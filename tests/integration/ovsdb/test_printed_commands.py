@@ -12,7 +12,7 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from harness.cluster import CENTRAL, DATABASES, Database, health, northd_probe
+from harness.cluster import CENTRAL, DATABASES, Database, health, northd
 from harness.cluster.database_copy import LAST_COPY
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.sizes import DatabaseSizes
@@ -20,7 +20,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.executors.kube import executor
 from harness.procedures.diagnosis.conditions import size
-from harness.procedures.notes.outage import add_stop_notes
+from harness.procedures.notes import add_stop_notes
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import StopCentral
@@ -107,7 +107,7 @@ def test_printed_command_replaces_value_from_with_addresses(simulated_lab):
 
 def test_printed_commands_set_probe_interval_of_northd(lab, monkeypatch):
     def read_interval():
-        return northd_probe.parse_interval(run_printed(lab, f"kubectl ko nbctl get {northd_probe.OPTION}"))
+        return northd.parse_probe_interval(run_printed(lab, f"kubectl ko nbctl get {northd.PROBE_INTERVAL_OPTION}"))
 
     for module in (size, executor):
         monkeypatch.setattr(module, "database_sizes", lambda _view: DatabaseSizes(10, 400))

@@ -18,9 +18,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, create_cluster, run
 from harness.cluster import Database
-from harness.cluster.backups.restore_scripts import MAX_ARGUMENT_BYTES
+from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES
 from harness.errors import StepFailed
-from harness.operations.backups.restore_difference import with_comparison
+from harness.operations.backups.restore_checks import with_comparison
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestoreBackup, StageBackup
 from tests.support.kept_rows.servers import call, wait_until

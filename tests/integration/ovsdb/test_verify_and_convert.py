@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 from harness.errors import BadInput, ExitCode
 from tests.support.backups import create_backup, delete, insert, write_backup
 from tests.support.cli import error_of, ovnswap

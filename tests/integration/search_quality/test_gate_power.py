@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.gate.mutation import clusters, runs, scoring
+from harness.gate.mutation import mutants, runs, scoring
 from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
 from harness.gate.mutation.scoring import MutationScore, explain_equivalence
 from harness.gate.report.mutants import format_mutation_scores, mutants_data
 from harness.gate.settings import GateSettings
 from harness.gate.subject import built_in_subjects
-from harness.invariants._procedure.deletions import FilesAfterRemoval
+from harness.invariants.procedure.deletions import FilesAfterRemoval
 from harness.procedures import mutations
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
@@ -34,7 +34,7 @@ def run_mutant(item: tuple[runs.MutantClusters, str]) -> MutantResult:
 
 
 def test_mutant_is_not_killed_without_running_unless_it_has_lint_error() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     for mutation in ("drop Backup(nb)", "drop SetMinReadySeconds(ovn-central, 30)"):
         assert scoring.evaluate_without_running(default_cluster, mutation) is None
     result = scoring.evaluate_without_running(default_cluster, "drop Remove(nb, 172.18.0.5)")
@@ -61,7 +61,7 @@ def test_mutant_is_not_killed_without_running_unless_it_has_lint_error() -> None
 )
 def test_fault_injection_kills_mutants_that_lint_misses(mutant: str, how: str, by: str) -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    where = clusters.mutant_clusters(subject)
+    where = mutants.mutant_clusters(subject)
     assert mutant in mutations.list_mutations(where[0].plan, where[0].view)
     result = run_mutant((where, mutant))
     assert result.outcome == how
@@ -84,7 +84,7 @@ EQUIVALENTS = {
 @pytest.mark.parametrize("mutant", EQUIVALENTS)
 def test_only_mutants_without_effect_are_classified_as_equivalent(mutant: str) -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    default_cluster = clusters.mutant_clusters(subject)[0]
+    default_cluster = mutants.mutant_clusters(subject)[0]
     assert mutant in mutations.list_mutations(default_cluster.plan, default_cluster.view)
     reason = explain_equivalence(default_cluster.plan, mutant, 3)
     assert EQUIVALENTS[mutant] in reason
@@ -93,7 +93,7 @@ def test_only_mutants_without_effect_are_classified_as_equivalent(mutant: str) -
 
 def test_score_excludes_equivalent_mutants() -> None:
     (subject,) = built_in_subjects("guarded:remove")
-    case = clusters.default_mutant_case(subject)
+    case = mutants.default_mutant_case(subject)
     kinds = (LINT, RUN, MONITOR, SURVIVED, EQUIVALENT)
     results = tuple(MutantResult(f"drop {how}", how, f"{how}: why", 1, case) for how in kinds)
     score = MutationScore("guarded:remove", 9, results)
@@ -138,7 +138,7 @@ def test_score_is_inconclusive_if_too_few_mutants_are_tested() -> None:
 def test_mutant_counts_as_killed_only_if_failure_reproduces_with_other_seeds(
     monkeypatch: pytest.MonkeyPatch, failing_seeds: set[int], how: str
 ) -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     mutant = "drop Backup(nb)"
 
     def evaluate(summary: SimpleNamespace, base: Case) -> tuple[str, str]:
@@ -152,16 +152,16 @@ def test_mutant_counts_as_killed_only_if_failure_reproduces_with_other_seeds(
     monkeypatch.setattr(runs.single_run, "run", fake_run)
     result = run_mutant(((default_cluster,), mutant))
     assert result.outcome == how
-    assert result.runs == (2 if how == RUN else len(list(clusters.generate_mutant_cases(default_cluster, mutant))))
+    assert result.runs == (2 if how == RUN else len(list(mutants.generate_mutant_cases(default_cluster, mutant))))
 
 
 def test_apply_mutation_keeps_fault_attached_to_its_step() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     names = mutations.make_step_keys(default_cluster.plan)
     third, last = names[2], names[-1]
 
     def moved(kind: str, planned_fault: str) -> str:
-        case = clusters.apply_mutation(
+        case = mutants.apply_mutation(
             default_cluster, replace(default_cluster.case, planned_faults=(PlannedFault.parse(planned_fault),)), kind
         )
         plan = mutations.apply_mutation(default_cluster.plan, case.mutation, default_cluster.view)
@@ -187,10 +187,10 @@ SECOND_OPERATOR = ("4:before:second-operator", "4:before:operator-pauses")
 
 @pytest.mark.sampled("searches", 6)
 def test_mutant_that_clears_files_without_check_is_detected_with_second_operator() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
     clear = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("ClearFiles"))
     base = replace(default_cluster.case, planned_faults=tuple(map(PlannedFault.parse, SECOND_OPERATOR)))
-    assert base in list(clusters.generate_mutant_cases(default_cluster, f"unchecked {clear}"))
+    assert base in list(mutants.generate_mutant_cases(default_cluster, f"unchecked {clear}"))
     baseline = single_run.run(base)
     assert (baseline.verdict, baseline.broken) == (Verdict.DONE, ())
     mutant_run = single_run.run(replace(base, mutation=f"unchecked {clear}"))
@@ -202,28 +202,28 @@ def test_mutant_that_clears_files_without_check_is_detected_with_second_operator
 
 
 def test_mutation_is_translated_to_matching_step_in_plan_for_other_cluster() -> None:
-    default_cluster, first, dead = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])
+    default_cluster, first, dead = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])
     assert (
-        clusters.translate_mutation("drop ScaleIn(ovn-central, 2)", default_cluster.plan, dead.plan)
+        mutants.translate_mutation("drop ScaleIn(ovn-central, 2)", default_cluster.plan, dead.plan)
         == "drop ScaleIn(ovn-central, 3)"
     )
     keep = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("KeepPodForLast"))
     assert (
-        clusters.translate_mutation(f"drop {keep}", default_cluster.plan, first.plan)
+        mutants.translate_mutation(f"drop {keep}", default_cluster.plan, first.plan)
         == "drop KeepPodForLast(kube-ovn-control-plane)"
     )
-    assert clusters.translate_mutation(f"drop {keep}", default_cluster.plan, dead.plan) == ""
+    assert mutants.translate_mutation(f"drop {keep}", default_cluster.plan, dead.plan) == ""
 
 
 def test_leadership_transfer_by_runner_does_not_violate_precondition_of_blocked_step() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:replace")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:replace")[0])[0]
     step = mutations.make_step_keys(default_cluster.plan).index("ResumeRollout(ovn-central)") + 1
     run = single_run.run(replace(default_cluster.case, planned_faults=(PlannedFault.parse(f"{step}:before:reset"),)))
     assert (run.verdict, run.broken) == (Verdict.DONE, ())
 
 
 def test_mutant_without_precondition_also_skips_repeated_check_inside_step() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:add")[0])[0]
     roll = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("RollNextPod"))
     step = mutations.make_step_keys(default_cluster.plan).index(roll) + 1
     fault = PlannedFault.parse(f"{step}:before:pause@kube-ovn-control-plane2")
@@ -232,7 +232,7 @@ def test_mutant_without_precondition_also_skips_repeated_check_inside_step() -> 
 
 
 def test_mutant_is_not_equivalent_if_confirmation_run_detects_it() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     remove = next(name for name in mutations.make_step_keys(default_cluster.plan) if name.startswith("Remove(sb"))
     claim = MutantResult(f"unawaited {remove}", EQUIVALENT, "a false claim", 0, default_cluster.case)
     assert runs.confirm_equivalence(((default_cluster,), claim)).outcome == RUN
@@ -240,7 +240,7 @@ def test_mutant_is_not_equivalent_if_confirmation_run_detects_it() -> None:
 
 @pytest.mark.sampled("searches", 6)
 def test_mutant_is_not_equivalent_if_only_run_with_fault_detects_it() -> None:
-    default_cluster = clusters.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
+    default_cluster = mutants.mutant_clusters(built_in_subjects("guarded:remove")[0])[0]
     check = f"unchecked RollNextPod(1, 3, {OLD_NODE})"
     assert not any(
         runs.evaluate_mutant_run(single_run.run(replace(default_cluster.case, mutation=check)), default_cluster.case)

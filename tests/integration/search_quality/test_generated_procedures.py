@@ -13,7 +13,7 @@ from harness import executors
 from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case

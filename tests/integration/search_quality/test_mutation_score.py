@@ -10,10 +10,9 @@ from pathlib import Path
 import pytest
 
 from ci.mutants import build_settings
-from harness.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
-from harness.gate.mutation.clusters import mutant_clusters
+from harness.gate.mutation.mutants import build_mutant_subject, mutant_clusters
 from harness.gate.mutation.runs import LINT, RUN, SURVIVED
-from harness.gate.mutation.subjects import build_mutant_subject
+from harness.gate.mutation.scoring import GateVerdict, gate_mutant, limit_settings
 from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.procedures import steps
 from tests.support.cli import ovnswap

@@ -16,12 +16,11 @@ from ci import mutant_records
 from ci.mutant_records import ALONE, GUARDED, STEP_CODE, WITH_BASELINE, SubjectRecord, format_score_row, percent
 from ci.mutants import build_settings
 from harness.cluster import Versions
-from harness.gate.mutation import clusters, scoring
+from harness.gate.mutation import mutants, scoring
 from harness.gate.mutation import runs as mutant_runs
-from harness.gate.mutation._verdicts import GateVerdict, gate_mutant, limit_settings
-from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation.mutants import MutantCluster, build_mutant_subject, is_step_code_mutation
 from harness.gate.mutation.runs import EQUIVALENT, LINT, MONITOR, RUN, SURVIVED, MutantResult
-from harness.gate.mutation.subjects import build_mutant_subject, is_step_code_mutation
+from harness.gate.mutation.scoring import GateVerdict, gate_mutant, limit_settings
 from harness.gate.subject import built_in_subjects
 from harness.procedures import mutations
 from tests.support.default_faults import use_default_faults
@@ -35,7 +34,7 @@ EVIDENCE = ROOT / "bench" / "results.md"
 
 @cache
 def clusters_for(label: str) -> tuple[MutantCluster, ...]:
-    return clusters.mutant_clusters(built_in_subjects(label)[0])
+    return mutants.mutant_clusters(built_in_subjects(label)[0])
 
 
 def recorded_as(suffix: str, *kinds: str) -> list[tuple[str, str]]:
@@ -80,7 +79,7 @@ def test_recorded_test_run_still_detects_its_mutant(label: str, name: str) -> No
     default_cluster, recorded = clusters_for(label)[0], RECORDS[label + STEP_CODE].mutants[name]
     base = recorded.base_case(clusters_for(label))
     cluster = next(item for item in clusters_for(label) if item.name == recorded.on)
-    mutant = clusters.translate_mutation(name, default_cluster.plan, cluster.plan)
+    mutant = mutants.translate_mutation(name, default_cluster.plan, cluster.plan)
     assert mutant, f"mutant {name} not found for the cluster {recorded.on} -> run make mutants"
     kind, _ = mutant_runs.run_mutant_case(cluster, base, mutant)
     assert kind in (RUN, MONITOR), f"{name} of {label} now survives (previously {recorded.by}) -> run make mutants"

@@ -56,7 +56,7 @@ MUTANTS = {
         f"{GUARDED_STEPS}::test_pod_is_not_deleted_if_member_dies_during_leadership_transfer[roll]",
     ),
     "no recheck before deleting pod": SourceMutant(
-        "harness.procedures.steps.rollout:restart_member_pod",
+        "harness.procedures.steps.rollout_control:restart_member_pod",
         "can_restart, deadline",
         "lambda: True, deadline",
         f"{GUARDED_STEPS}::test_pod_is_not_deleted_if_member_dies_during_leadership_transfer[restart]",
@@ -122,7 +122,7 @@ MUTANTS = {
         f"{EDGE_CASES}::test_recover_is_refused_during_election_with_all_members_up",
     ),
     "command index out of range": SourceMutant(
-        "harness.procedures.recover_errors:_advise_empty_bootstrap",
+        "harness.procedures.recovery.missing_copies:_advise_empty_bootstrap",
         "(view)[0]",
         "(view)[1]",
         f"{EDGE_CASES}::test_recover_advises_labeling_node_first_if_no_copy_or_labeled_node_exists",
@@ -200,7 +200,7 @@ MUTANTS = {
         f"{EDGE_CASES}::test_renaming_database_files_is_unnecessary_for_healthy_server",
     ),
     "volume without hostPath not handled": SourceMutant(
-        "harness.executors.kube._host_mounts:list_host_mounts",
+        "harness.executors.kube.node_directory:list_host_mounts",
         '"hostPath") or {}',
         '"hostPath")',
         f"{KUBE_CHANGES}::test_file_listing_works_in_pod_with_volumes_other_than_host_path",

@@ -11,8 +11,7 @@ import pytest
 
 from ci import mutant_records
 from ci.pinned import V1_16_2
-from harness.gate.mutation.clusters import mutant_clusters
-from harness.gate.mutation.subjects import build_mutant_subject
+from harness.gate.mutation.mutants import build_mutant_subject, mutant_clusters
 from harness.gate.subject import Subject, built_in_subjects
 from harness.rehearsal import single_run
 from tests.support.paths import ROOT

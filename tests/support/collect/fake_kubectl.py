@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import Any
 
 from harness.cluster import DATABASES
-from harness.cluster.client_ports.probes import PortState
+from harness.cluster.client_port_probes import PortState
 from harness.executor import LabExecutor
 from harness.pasted.collect import script
-from harness.procedures.steps.client_ports import probe_members
+from harness.procedures.rules.client_ports import probe_members
 from tests.support.collect.kube_objects import list_objects_with_secrets
 from tests.support.paths import ROOT
 

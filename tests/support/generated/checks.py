@@ -15,8 +15,8 @@ from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from ci.searches.state import SearchCase
 from harness.cluster import Database
 from harness.cluster.spec import ClusterSpec
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import load
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case, PlannedFault, Position

@@ -21,15 +21,17 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
 from harness.gate.script_campaign import FAULTS, SCRIPT_REQUEST
 from harness.invariants import OperatorAction
-from harness.invariants._procedure.quorum import QuorumMargin
 from harness.invariants.base import find_violation
+from harness.invariants.procedure.quorum import QuorumMargin
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.verdict import Verdict
-from harness.runbooks.execution.script_run import INTERPRETED, _lead_time, run_script
+from harness.runbooks.execution.result import INTERPRETED
+from harness.runbooks.execution.script_run import run_script
+from harness.runbooks.execution.supervisor import _lead_time
 
 HELPERS = """\
 set -e

@@ -18,8 +18,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.emulator import workspace
 from harness.emulator.nodes import backends
 from harness.emulator.protocols import LabCluster
+from harness.emulator.running_labs import KUBECONFIG
 from harness.emulator.server.app import ApiServer
-from harness.emulator.state_dirs import KUBECONFIG
 
 SPEED = 30.0
 SPEC = ClusterSpec(spares=1, versions=V1_13_OVS_3_1)

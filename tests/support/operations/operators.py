@@ -17,7 +17,7 @@ from click.testing import Result
 from harness.cli import change_output
 from harness.cluster import Database
 from harness.executor import Reply
-from harness.executors.kube import executor, lease, ovsdb_commands, pod_exec, pod_log
+from harness.executors.kube import executor, lease, logs, ovsdb_commands, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
 from harness.executors.sim.executor import SimulatedExecutor
@@ -86,7 +86,7 @@ class Operators:
         monkeypatch.setattr(executor, "ApiServerClient", self._connect)
         # Estimating durations simulates the plan, which would double the time of each test.
         monkeypatch.setattr(change_output, "estimate_durations", lambda *_: UNKNOWN_DURATIONS)
-        monkeypatch.setattr(pod_log, "read_previous", lambda _api, place, lines: lab.previous_log(place.pod, lines))
+        monkeypatch.setattr(logs, "read_previous", lambda _api, place, lines: lab.previous_log(place.pod, lines))
         for module in (pod_exec, ovsdb_commands):
             monkeypatch.setattr(module, "ExecJob", self._job)
 

@@ -3,7 +3,7 @@
 from harness.cluster import DATABASES
 from harness.cluster.client_history import Write
 from harness.operations import apply
-from harness.runner import final_write
+from harness.runner import evaluation
 from harness.runner.write_probe import WriteProbe
 
 
@@ -26,7 +26,7 @@ class SynchronousProbe(WriteProbe):
 
 def use_synchronous_probe(operators, monkeypatch):
     """Make ``apply`` send its probe's transactions to the simulated servers of ``operators``."""
-    await_write = final_write.await_write
+    await_write = evaluation.await_write
 
     def write_while_waiting(executor, client, **options):
         client.is_writing = True
@@ -35,4 +35,4 @@ def use_synchronous_probe(operators, monkeypatch):
 
     operators.emulates_probe = False
     monkeypatch.setattr(apply, "WriteProbe", SynchronousProbe)
-    monkeypatch.setattr(final_write, "await_write", write_while_waiting)
+    monkeypatch.setattr(evaluation, "await_write", write_while_waiting)

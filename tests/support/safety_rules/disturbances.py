@@ -17,11 +17,12 @@ from harness.cluster.sizes import DatabaseSizes
 from harness.cluster.spec import ClusterSpec
 from harness.executors.base_runtime import CLIENT
 from harness.executors.setup_transfers import setup_transfers
-from harness.executors.sim._chosen_leader import transfer_leadership_to
-from harness.procedures import safety_rules, steps
+from harness.executors.sim.elections import transfer_leadership_to
+from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
-from harness.procedures.safety_rules import SafetyRule
+from harness.procedures.rules import catalogue
+from harness.procedures.rules.catalogue import SafetyRule
 from harness.runner import Runner
 from tests.support.truth.console import run_command
 from tests.support.truth.lab import Lab
@@ -516,19 +517,19 @@ def _transfer_from_damaged_leader(
     """Return a disturbance on a release whose leader checker can restart a former leader."""
     spec = replace(spec, versions=replace(spec.versions, kube_ovn="v1.15.21"))
     disturb = partial(damage_leader, node=node, databases=databases)
-    return Disturbance(safety_rules.FILES_INTACT, f"transfer-{name}", disturb=disturb, spec=spec, **options)
+    return Disturbance(catalogue.FILES_INTACT, f"transfer-{name}", disturb=disturb, spec=spec, **options)
 
 
 DISTURBANCES = (
-    Disturbance(safety_rules.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
-    Disturbance(safety_rules.LOCK_FREE, "roll", disturb=_reserve_before_restart, **_ROLL),
-    Disturbance(safety_rules.LOCK_FREE, "kick", REPLACE, steps.Remove, _reserve_before_kick),
-    Disturbance(safety_rules.OTHERS_HEALTHY, "roll", disturb=_partition_member, **_ROLL),
-    Disturbance(safety_rules.OTHERS_HEALTHY, "restart", disturb=_partition_member, **_RESTART),
-    Disturbance(safety_rules.OTHERS_HEALTHY, "make-room", disturb=_partition_member, **_MAKE_ROOM),
-    Disturbance(safety_rules.FILES_INTACT, "roll", disturb=_leave_gaps_in_files, **_ROLL),
-    Disturbance(safety_rules.FILES_INTACT, "restart", disturb=_leave_gaps_in_files, **_RESTART),
-    Disturbance(safety_rules.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
+    Disturbance(catalogue.SAME_CLUSTER, "other-cluster", REMOVE, steps.SetMinReadySeconds, _watch_deployment),
+    Disturbance(catalogue.LOCK_FREE, "roll", disturb=_reserve_before_restart, **_ROLL),
+    Disturbance(catalogue.LOCK_FREE, "kick", REPLACE, steps.Remove, _reserve_before_kick),
+    Disturbance(catalogue.OTHERS_HEALTHY, "roll", disturb=_partition_member, **_ROLL),
+    Disturbance(catalogue.OTHERS_HEALTHY, "restart", disturb=_partition_member, **_RESTART),
+    Disturbance(catalogue.OTHERS_HEALTHY, "make-room", disturb=_partition_member, **_MAKE_ROOM),
+    Disturbance(catalogue.FILES_INTACT, "roll", disturb=_leave_gaps_in_files, **_ROLL),
+    Disturbance(catalogue.FILES_INTACT, "restart", disturb=_leave_gaps_in_files, **_RESTART),
+    Disturbance(catalogue.FILES_INTACT, "make-room", disturb=_damage_every_file, **_MAKE_ROOM),
     _transfer_from_damaged_leader("roll", B, **_ROLL),
     _transfer_from_damaged_leader("restart", A, **_RESTART),
     _transfer_from_damaged_leader("make-room", C, **_MAKE_ROOM),
@@ -538,35 +539,33 @@ DISTURBANCES = (
     _transfer_from_damaged_leader(
         "repair", C, databases=(SB,), step=steps.RestartPod, prepare=_kick_from_nb, **_REPAIR
     ),
-    Disturbance(safety_rules.REMAINING_FILES, "last-pod", disturb=_damage_remaining_member, occurrence=2, **_ROLL),
-    Disturbance(safety_rules.REMAINING_FILES, "kick", REPLACE, steps.Remove, _damage_remaining_member),
-    Disturbance(safety_rules.CLIENT_PORTS, "start", REMOVE, steps.AwaitInOrder, _block_client_ports_at_start, length=5),
-    Disturbance(safety_rules.CLIENT_PORTS, "roll", disturb=_block_client_ports(B), **_ROLL),
-    Disturbance(safety_rules.CLIENT_PORTS, "last-pod", disturb=_block_client_ports(B), occurrence=2, **_ROLL),
-    Disturbance(safety_rules.CLIENT_PORTS, "join", ADD, steps.AwaitVoter, _block_client_ports_of_new_node, length=2),
-    Disturbance(safety_rules.CLIENT_PORTS, "kick", REPLACE, steps.Remove, _block_client_ports(D)),
-    Disturbance(safety_rules.CLIENT_PORTS, "end", disturb=_block_client_ports_at_end, **_END),
-    Disturbance(safety_rules.DISK_SPACE, "roll", disturb=_fill_disk, **_ROLL),
-    Disturbance(safety_rules.DISK_SPACE, "kick", REPLACE, steps.Remove, _fill_disk),
-    Disturbance(safety_rules.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
-    Disturbance(safety_rules.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
-    Disturbance(safety_rules.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
-    Disturbance(safety_rules.NODE_LABELED, "make-room", disturb=_remove_labels, **_MAKE_ROOM),
-    Disturbance(safety_rules.NODE_LABELED, "unrelated-node", disturb=_label_unrelated_node, **_ROLL),
+    Disturbance(catalogue.REMAINING_FILES, "last-pod", disturb=_damage_remaining_member, occurrence=2, **_ROLL),
+    Disturbance(catalogue.REMAINING_FILES, "kick", REPLACE, steps.Remove, _damage_remaining_member),
+    Disturbance(catalogue.CLIENT_PORTS, "start", REMOVE, steps.AwaitInOrder, _block_client_ports_at_start, length=5),
+    Disturbance(catalogue.CLIENT_PORTS, "roll", disturb=_block_client_ports(B), **_ROLL),
+    Disturbance(catalogue.CLIENT_PORTS, "last-pod", disturb=_block_client_ports(B), occurrence=2, **_ROLL),
+    Disturbance(catalogue.CLIENT_PORTS, "join", ADD, steps.AwaitVoter, _block_client_ports_of_new_node, length=2),
+    Disturbance(catalogue.CLIENT_PORTS, "kick", REPLACE, steps.Remove, _block_client_ports(D)),
+    Disturbance(catalogue.CLIENT_PORTS, "end", disturb=_block_client_ports_at_end, **_END),
+    Disturbance(catalogue.DISK_SPACE, "roll", disturb=_fill_disk, **_ROLL),
+    Disturbance(catalogue.DISK_SPACE, "kick", REPLACE, steps.Remove, _fill_disk),
+    Disturbance(catalogue.ADDRESS_LISTED, "roll", disturb=_drop_address, **_ROLL),
+    Disturbance(catalogue.NODE_LABELED, "roll", disturb=_remove_labels, **_ROLL),
+    Disturbance(catalogue.NODE_LABELED, "restart", disturb=_remove_labels, **_RESTART),
+    Disturbance(catalogue.NODE_LABELED, "make-room", disturb=_remove_labels, **_MAKE_ROOM),
+    Disturbance(catalogue.NODE_LABELED, "unrelated-node", disturb=_label_unrelated_node, **_ROLL),
+    Disturbance(catalogue.NEW_NODE_FIRST, "unready-member", REPLACE, steps.RollNextPod, _rank_member_before_new_node),
+    Disturbance(catalogue.OLD_POD_LAST, "cost-overwritten", disturb=_overwrite_deletion_cost, occurrence=1, **_ROLL),
+    Disturbance(catalogue.ONE_POD, "unattended", disturb=_leave_rollout_unattended, must_finish=True, **_ROLL),
+    Disturbance(catalogue.LEADER_MOVED, "next-pod-leads", disturb=_elect_next_pod, must_finish=True, **_ROLL),
     Disturbance(
-        safety_rules.NEW_NODE_FIRST, "unready-member", REPLACE, steps.RollNextPod, _rank_member_before_new_node
-    ),
-    Disturbance(safety_rules.OLD_POD_LAST, "cost-overwritten", disturb=_overwrite_deletion_cost, occurrence=1, **_ROLL),
-    Disturbance(safety_rules.ONE_POD, "unattended", disturb=_leave_rollout_unattended, must_finish=True, **_ROLL),
-    Disturbance(safety_rules.LEADER_MOVED, "next-pod-leads", disturb=_elect_next_pod, must_finish=True, **_ROLL),
-    Disturbance(
-        safety_rules.LEADER_MOVED, "last-pod-leads", REMOVE, steps.RollNextPod, _elect_last_pod, 2, must_finish=True
+        catalogue.LEADER_MOVED, "last-pod-leads", REMOVE, steps.RollNextPod, _elect_last_pod, 2, must_finish=True
     ),
     Disturbance(
-        safety_rules.LEADERS_LISTED, "old-node-leads", REPLACE, steps.RollNextPod, _elect_old_node, must_finish=True
+        catalogue.LEADERS_LISTED, "old-node-leads", REPLACE, steps.RollNextPod, _elect_old_node, must_finish=True
     ),
     Disturbance(
-        safety_rules.LEADERS_LISTED,
+        catalogue.LEADERS_LISTED,
         "new-node-leads",
         REPLACE,
         steps.RollNextPod,
@@ -574,27 +573,23 @@ DISTURBANCES = (
         1,
         must_finish=True,
     ),
-    Disturbance(safety_rules.KICK_QUORUM, "partition", REPLACE, steps.Remove, _partition_member_before_kick),
+    Disturbance(catalogue.KICK_QUORUM, "partition", REPLACE, steps.Remove, _partition_member_before_kick),
+    Disturbance(catalogue.KICKS_TOGETHER, "full-disk", REPLACE, steps.Remove, _fill_disk_between_kicks, occurrence=1),
+    Disturbance(catalogue.KICKS_TOGETHER, "lag", REPLACE, steps.Remove, _let_follower_lag_between_kicks, occurrence=1),
+    Disturbance(catalogue.ADDRESSES_KEPT, "reverted", REPLACE, steps.ConfirmAddresses, _revert_node_ips, length=2),
+    Disturbance(catalogue.SCALE_IN_SURPLUS, "unready-member", REPLACE, steps.ScaleIn, _fail_readiness_probe),
+    Disturbance(catalogue.RESUME_UPDATED, "new-template", REMOVE, steps.ResumeRollout, _change_template),
     Disturbance(
-        safety_rules.KICKS_TOGETHER, "full-disk", REPLACE, steps.Remove, _fill_disk_between_kicks, occurrence=1
-    ),
-    Disturbance(
-        safety_rules.KICKS_TOGETHER, "lag", REPLACE, steps.Remove, _let_follower_lag_between_kicks, occurrence=1
-    ),
-    Disturbance(safety_rules.ADDRESSES_KEPT, "reverted", REPLACE, steps.ConfirmAddresses, _revert_node_ips, length=2),
-    Disturbance(safety_rules.SCALE_IN_SURPLUS, "unready-member", REPLACE, steps.ScaleIn, _fail_readiness_probe),
-    Disturbance(safety_rules.RESUME_UPDATED, "new-template", REMOVE, steps.ResumeRollout, _change_template),
-    Disturbance(
-        safety_rules.MEMBER_FILES_KEPT,
+        catalogue.MEMBER_FILES_KEPT,
         "wrong-step",
         REMOVE,
         steps.ClearFiles,
         _watch_old_node_files,
         skips_earlier_steps=True,
     ),
-    Disturbance(safety_rules.LAST_COPY_KEPT, "other-data", REPLACE, steps.ClearFiles, _leave_other_data_on_new_node),
+    Disturbance(catalogue.LAST_COPY_KEPT, "other-data", REPLACE, steps.ClearFiles, _leave_other_data_on_new_node),
     Disturbance(
-        safety_rules.REPAIR_HEALTHY,
+        catalogue.REPAIR_HEALTHY,
         "kick",
         step=steps.RemoveStale,
         prepare=_damage_nb_file,
@@ -602,29 +597,27 @@ DISTURBANCES = (
         **_REPAIR,
     ),
     Disturbance(
-        safety_rules.REPAIR_HEALTHY,
+        catalogue.REPAIR_HEALTHY,
         "restart",
         step=steps.RestartPod,
         prepare=_kick_from_nb,
         disturb=_partition_other_member,
         **_REPAIR,
     ),
-    Disturbance(safety_rules.RETIRE_NON_MEMBER, "wrong-step", step=steps.DrainNode, disturb=_watch_old_node, **_RETIRE),
+    Disturbance(catalogue.RETIRE_NON_MEMBER, "wrong-step", step=steps.DrainNode, disturb=_watch_old_node, **_RETIRE),
     Disturbance(
-        safety_rules.RECOVERY_NEEDED, "member-returns", step=steps.StopCentral, disturb=_restore_quorum, **_RECOVER
+        catalogue.RECOVERY_NEEDED, "member-returns", step=steps.StopCentral, disturb=_restore_quorum, **_RECOVER
+    ),
+    Disturbance(catalogue.SERVERS_STOPPED, "scaled-up", step=steps.FoundCluster, disturb=_scale_up_again, **_RECOVER),
+    Disturbance(
+        catalogue.SAME_FILE, "restored", disturb=_replace_files_with_other_cluster, needs_whole_run=True, **_ROLL
+    ),
+    Disturbance(catalogue.SPEC_UNCHANGED, "new-image", disturb=_change_image, needs_whole_run=True, **_ROLL),
+    Disturbance(
+        catalogue.ELECTION_TIMER, "large", disturb=_watch_election_timer, spec=LARGE, must_finish=True, **_ROLL
     ),
     Disturbance(
-        safety_rules.SERVERS_STOPPED, "scaled-up", step=steps.FoundCluster, disturb=_scale_up_again, **_RECOVER
-    ),
-    Disturbance(
-        safety_rules.SAME_FILE, "restored", disturb=_replace_files_with_other_cluster, needs_whole_run=True, **_ROLL
-    ),
-    Disturbance(safety_rules.SPEC_UNCHANGED, "new-image", disturb=_change_image, needs_whole_run=True, **_ROLL),
-    Disturbance(
-        safety_rules.ELECTION_TIMER, "large", disturb=_watch_election_timer, spec=LARGE, must_finish=True, **_ROLL
-    ),
-    Disturbance(
-        safety_rules.STAYS_STOPPED,
+        catalogue.STAYS_STOPPED,
         "pending-pod",
         step=steps.FoundCluster,
         disturb=_scale_up_without_node,
@@ -632,7 +625,7 @@ DISTURBANCES = (
         **_RECOVER,
     ),
     Disturbance(
-        safety_rules.NEW_CLUSTER_SERVED,
+        catalogue.NEW_CLUSTER_SERVED,
         "file-lost",
         step=steps.FoundCluster,
         disturb=_lose_new_nb_file,
@@ -642,7 +635,7 @@ DISTURBANCES = (
         harms_by_success=True,
         **_RECOVER,
     ),
-    Disturbance(safety_rules.END_HEALTHY, "partition", disturb=_partition_follower_at_end, **_END),
-    Disturbance(safety_rules.WRITES_KEPT, "empty-cluster", disturb=_lose_all_rows, **_END),
-    Disturbance(safety_rules.WRITE_ARRIVES, "isolated-clients", disturb=_isolate_clients, **_END),
+    Disturbance(catalogue.END_HEALTHY, "partition", disturb=_partition_follower_at_end, **_END),
+    Disturbance(catalogue.WRITES_KEPT, "empty-cluster", disturb=_lose_all_rows, **_END),
+    Disturbance(catalogue.WRITE_ARRIVES, "isolated-clients", disturb=_isolate_clients, **_END),
 )

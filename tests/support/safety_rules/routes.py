@@ -21,8 +21,8 @@ from harness.export.markdown import render_runbook
 from harness.export.script import render_script
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest
-from harness.procedures.safety_rules import Route
-from harness.procedures.steps.client_ports import probe_members
+from harness.procedures.rules.catalogue import Route
+from harness.procedures.rules.client_ports import probe_members
 from harness.runner import Runner
 from tests.support.truth.console import Endless, ShellResult, run_command, run_on_node
 from tests.support.truth.lab import Lab

@@ -10,8 +10,8 @@ from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
-from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report.status import build_status_report
 from tests.support.truth.conditions import ClusterProblem, evidence_sets, members, spares

@@ -19,7 +19,7 @@ from harness.emulator.kubectl import GAP, format_objects
 from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.errors import StepFailed
 from harness.export.commands import NODE_LABEL_TEMPLATE
-from harness.shell.cmdline import kubectl_options
+from harness.shell.cmdline import arguments
 from harness.shell.errors import Unknown
 from harness.shell.interpreter import Endless, Streams, read_nothing
 from tests.support.fake_kube.commands import Kubectl
@@ -96,7 +96,7 @@ class ExtendedShell(OperatorShell):
                     ("ovsdb-server/get-db-storage-status", db.schema) for db, at in lab.damaged if at == node
                 }
                 if tuple(call.words[-2:]) in damaged_queries:
-                    call.say("status: ovsdb error: inconsistent data\n")
+                    call.write("status: ovsdb error: inconsistent data\n")
                     return 0
                 return await node_programs["ovn-appctl"](call)
 
@@ -105,7 +105,7 @@ class ExtendedShell(OperatorShell):
         self.containers.nodes.programs = programs
 
     async def _kubectl(self, call) -> int:  # noqa: PLR0912, PLR0915 - one case per command
-        parts = [*kubectl_options.parse_kubectl_arguments(call.words)]
+        parts = [*arguments.parse_kubectl_arguments(call.words)]
         names = [part for part in parts if isinstance(part, str)]
         options = {part.name: part for part in parts if not isinstance(part, str)}
         form, lab = options["output"].value if "output" in options else "", self._lab
@@ -124,14 +124,14 @@ class ExtendedShell(OperatorShell):
 
         match names:
             case ["version"]:
-                call.say("Client Version: v1.32.3\nServer Version: v{}.{}.0\n".format(*lab.versions.kubernetes))
+                call.write("Client Version: v1.32.3\nServer Version: v{}.{}.0\n".format(*lab.versions.kubernetes))
             case ["config", "current-context"]:
-                call.say("lab\n")
+                call.write("lab\n")
             case ["config", "view"]:
-                call.say("current-context: lab\n")
+                call.write("current-context: lab\n")
             case ["logs", pod] if "previous" in options:
                 reply = lab.previous_log(pod, int(options["tail"].value) if "tail" in options else MAX_LOG_LINES)
-                call.say(reply.text + "\n")
+                call.write(reply.text + "\n")
                 return reply.code
             case ["logs" | "cp" | "describe", *_]:
                 pass
@@ -144,46 +144,46 @@ class ExtendedShell(OperatorShell):
             case ["set", "image", workload, assignment]:
                 container, _, image = assignment.partition("=")
                 patch = {"spec": {"template": {"spec": {"containers": [{"name": container, "image": image}]}}}}
-                call.say(await run_kubectl("patch", workload, "-p", json.dumps(patch)))
+                call.write(await run_kubectl("patch", workload, "-p", json.dumps(patch)))
             case ["rollout", "undo", workload]:
                 Kubectl(lab.kube).undo(workload.partition("/")[2])
             case ["rollout", "status", workload] if "watch" in options:
                 kind, _, name = workload.partition("/")
                 try:
-                    call.say(lab.rollout_status(kind, name).message + "\n")
+                    call.write(lab.rollout_status(kind, name).message + "\n")
                 except StepFailed as error:
                     return call.fail(error.seen)
             case ["auth", "can-i", *_]:
-                call.say("yes\n")
+                call.write("yes\n")
             case ["create"]:  # The script creates the Lease that stores the run records.
                 lab.notes.append("")
             case ["get", "lease", _] if "ovnswap/expires" in form:
                 lease = lab.kube.store.find("Lease", lab.spec.namespace, "ovnswap")
-                call.say(format_objects(form, [lease], single=True) if lease is not None else "")
+                call.write(format_objects(form, [lease], single=True) if lease is not None else "")
             case [verb, "lease", _, *notes]:
                 lab.notes += [note.partition("=")[2] for note in notes if lab.notes and verb == "annotate"]
-                call.say("".join(lab.notes[-1:]))
+                call.write("".join(lab.notes[-1:]))
                 return int(not lab.notes and "ignore-not-found" not in options)
             case ["annotate", "pod", *changes] if "selector" in options:
                 for pod in (await run_kubectl("get", "pod", "-o", "name", without=("overwrite",))).split():
-                    call.say(await run_kubectl("annotate", pod, *changes, without=("selector",)))
+                    call.write(await run_kubectl("annotate", pod, *changes, without=("selector",)))
             case ["get", *_] if "watch" in options:
                 lab.sleep(WATCH_SECONDS)
             case ["get", *_] if form == f"go-template={NODE_LABEL_TEMPLATE}":
-                call.say("{}={} ".format(*lab.label))
+                call.write("{}={} ".format(*lab.label))
             case ["get", *_] if re.match(r"jsonpath=[^{]", form):
-                call.say(await run_kubectl(*names, "-o", form.replace("=", '={""}', 1), without=("output",)))
+                call.write(await run_kubectl(*names, "-o", form.replace("=", '={""}', 1), without=("output",)))
             case ["get", *_] if form == "yaml":
                 data = json.loads(await run_kubectl(*names, "-o", "json", without=("output",)))
                 text = yaml.dump(data, Dumper=yaml.CSafeDumper, width=1000)
-                call.say(re.sub(r"""(?m)(?<= )'([^'"\\\n]*)'$""", r'"\1"', text))  # kubectl uses double quotes.
+                call.write(re.sub(r"""(?m)(?<= )'([^'"\\\n]*)'$""", r'"\1"', text))  # kubectl uses double quotes.
             case ["get", kinds] if "," in kinds and form.startswith("json"):
                 lists = [await run_kubectl("get", kind, "-o", "json", without=("output",)) for kind in kinds.split(",")]
-                call.say(
+                call.write(
                     format_objects(form, [one for text in lists for one in json.loads(text)["items"]], single=False)
                 )
             case ["get", first, *others] if "/" in first and others and not form:
-                call.say(
+                call.write(
                     "".join(
                         [
                             await run_kubectl("get", first),
@@ -196,7 +196,9 @@ class ExtendedShell(OperatorShell):
                 labels = (",".join(map("=".join, sorted(one["metadata"]["labels"].items()))) for one in items)
                 rows = (await run_kubectl(*names, without=("show-labels",))).splitlines()
                 width = max(map(len, rows)) + GAP
-                call.say("".join(f"{row:{width}}{last}\n" for row, last in zip(rows, ("LABELS", *labels), strict=True)))
+                call.write(
+                    "".join(f"{row:{width}}{last}\n" for row, last in zip(rows, ("LABELS", *labels), strict=True))
+                )
             case _:
                 return await super()._kubectl(call)
         return max(codes)

@@ -15,8 +15,8 @@ from typing import Any
 from ci.pinned import V1_13_OVS_3_1, V1_16_2, parse_versions
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions, health
 from harness.cluster.nb_leader import node_ips_of
-from harness.cluster.recording import MarkKind
-from harness.cluster.runs.pod_stops import CheckerActionKind
+from harness.cluster.runs.lab_state import CheckerActionKind
+from harness.cluster.runs.recording import MarkKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps.leadership import find_leader_hosts
@@ -126,8 +126,8 @@ class _ViewLog(RunRecorder):
         super().observe(view)
         self.views.append(view)
 
-    def record_event(self, at: float, kind: MarkKind, description: str) -> None:
-        super().record_event(at, kind, description)
+    def record_event(self, at: float, kind: MarkKind, description: str, *, is_step_start: bool = False) -> None:
+        super().record_event(at, kind, description, is_step_start=is_step_start)
         if kind is MarkKind.FAULT:
             self.fault_times.append(at)
 

@@ -14,7 +14,7 @@ from itertools import pairwise
 from harness.cluster.faults import FAULT_PROPERTIES, Fault, FaultKind
 from harness.cluster.preflight import Check
 from harness.errors import BadInput, NothingToDo, StepFailed
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RollNextPod
 from harness.runner import Runner

@@ -36,7 +36,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.case import PlannedFault, Position
 from harness.rehearsal.lab_setup import transfer_initial_leadership
-from harness.runbooks.execution.script_run import schedule_fault
+from harness.runbooks.execution.supervisor import schedule_fault
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
 from tests.support.truth.console import Endless, run_command, run_on_node

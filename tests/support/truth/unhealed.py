@@ -20,7 +20,7 @@ from harness.cluster import DATABASES
 from harness.cluster.faults import LASTING_FAULTS, Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.setup_transfers import setup_transfers
-from harness.executors.sim._chosen_leader import transfer_leadership_to
+from harness.executors.sim.elections import transfer_leadership_to
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.tape import Tape
 from tests.support.operations.operators import Operators

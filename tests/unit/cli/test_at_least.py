@@ -16,7 +16,7 @@ from harness.errors import ExitCode
 from harness.rehearsal import receipt
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal_live import RehearsalLive
+from harness.report.rehearsal.progress import RehearsalLive
 from harness.util.signals import StopFlag
 from tests.support.cli import ovnswap
 from tests.support.messages import labeled, mentions, numbers_in

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.inputs import stdin
+from harness.cli.inputs import cluster_source
 from harness.errors import BadInput, ExitCode
 from tests.support.cli import OLD_NODE, PAGE, SIM, error_message, error_of, ovnswap, start_process
 from tests.support.messages import mentions, numbers_in
@@ -165,10 +165,10 @@ STREAMS: dict[str, tuple[Callable[[], int], bool]] = {
 def test_stdin_check_does_not_block_on_any_stream_type(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Cron, CI runners and service managers connect stdin to streams like these."""
     make, is_input = STREAMS[name]
-    monkeypatch.setattr(stdin, "IDLE_TIMEOUT", 1)
+    monkeypatch.setattr(cluster_source, "IDLE_TIMEOUT", 1)
     with open(make(), encoding="utf-8") as stream:
         monkeypatch.setattr(sys, "stdin", stream)
-        assert stdin.has_input() is is_input
+        assert cluster_source.has_input() is is_input
         if is_input:
             assert stream.read(), "has_input must not consume the input"
 
@@ -182,13 +182,13 @@ def test_stdin_check_waits_for_slow_pipe(monkeypatch: pytest.MonkeyPatch) -> Non
         notices.append(message)
         threading.Thread(target=lambda: os.write(writes, b"NAME")).start()
 
-    monkeypatch.setattr(stdin, "print_message", record_message)
+    monkeypatch.setattr(cluster_source, "print_message", record_message)
     with open(reads, encoding="utf-8") as stream, open(writes, "wb"):
         monkeypatch.setattr(sys, "stdin", stream)
-        assert stdin.has_input()
-    assert [numbers_in(notice) for notice in notices] == [[stdin.IDLE_TIMEOUT]]
+        assert cluster_source.has_input()
+    assert [numbers_in(notice) for notice in notices] == [[cluster_source.IDLE_TIMEOUT]]
 
 
 def test_stdin_check_reports_no_input_if_stdin_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdin", None)
-    assert not stdin.has_input()
+    assert not cluster_source.has_input()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.inputs import gate_input
+from harness.cli.inputs import gate
 from harness.cluster.spec import TODAY
 from harness.errors import BadInput
 from tests.support.cli import OLD_NODE, SIM, error_of, ovnswap
@@ -75,7 +75,7 @@ def test_saved_plan_with_invalid_releases_is_rejected(tmp_path: Path, lab: objec
 def test_current_releases_decide_gate_for_procedure_and_export(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first = []
     monkeypatch.setattr(
-        gate_input.GateInput, "run_gate", lambda _self, settings, *_: first.append(settings.profiles[0]) or sys.exit()
+        gate.GateInput, "run_gate", lambda _self, settings, *_: first.append(settings.profiles[0]) or sys.exit()
     )
     for subject in ("guarded:remove", save_plan(tmp_path / "plan.md")):
         ovnswap("gate", subject)

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from harness.cli.embedded_commands import find_commands
+from harness.cli.suggestions import find_commands
 from tests.support.paths import ROOT
 
 PROSE_AFTER_VERB = re.compile(

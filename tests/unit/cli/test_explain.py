@@ -13,7 +13,7 @@ from harness.errors import BadInput
 from harness.manual.topics import format_details, load_details, remove_links
 from harness.procedures.diagnosis import CATALOGUE
 from harness.procedures.rules.base import NotEnforced
-from harness.procedures.safety_rules import RULES, Route
+from harness.procedures.rules.catalogue import RULES, Route
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from harness.cli.commands.explain import explanations, other_explanations
-from harness.cluster.logs.lines import MEANINGS
+from harness.cluster.log_lines import MEANINGS
 from harness.invariants import CATALOGUE
 from harness.procedures.diagnosis import CATALOGUE as CONDITION_CATALOGUE
-from harness.procedures.safety_rules import RULES
+from harness.procedures.rules.catalogue import RULES
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
 from harness.rehearsal.faults.initial import INITIAL_FAULTS

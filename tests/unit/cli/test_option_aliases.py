@@ -8,8 +8,8 @@ import click
 import pytest
 
 from harness.cli.app import cli
-from harness.cli.embedded_commands import find_commands
 from harness.cli.options.run import RunOptions
+from harness.cli.suggestions import find_commands
 from harness.errors import ExitCode
 from tests.support.cli import ovnswap
 
@@ -72,7 +72,7 @@ def test_at_option_accepts_alias_for_node_role(alias: str, role: str) -> None:
 
 @pytest.mark.parametrize(("name", "sent"), [("clear", "mend"), ("crash", "crash")])
 def test_lab_fault_command_translates_alias_to_original_fault_name(name: str, sent: str) -> None:
-    client = "harness.emulator.client"
+    client = "harness.emulator.running_labs"
     with (
         mock.patch(f"{client}.find_running_lab"),
         mock.patch(f"{client}.send_request", return_value={"changed": True}) as request,

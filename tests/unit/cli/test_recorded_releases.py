@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness import tape
-from harness.cli.inputs.recorded_releases import find_recorded_releases
+from harness.cli.inputs.rehearsal_lab import find_recorded_releases
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode

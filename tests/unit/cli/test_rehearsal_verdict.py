@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import _export_rehearsal
+from harness.cli import export_rehearsal
 from harness.rehearsal import campaign, determinism, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
@@ -99,6 +99,6 @@ def test_export_passes_only_if_its_text_is_executed(
 ) -> None:
     assert ovnswap("plan", *REMOVE, "--backend", "sim", "-f", "plan.sh").exit_code == 0
     if not is_executed:
-        monkeypatch.setattr(_export_rehearsal, "check_export", lambda case: replace(case, export=None))
+        monkeypatch.setattr(export_rehearsal, "check_export", lambda case: replace(case, export=None))
     result = ovnswap("rehearse", "plan.sh", "--report", "out")
     assert (result.exit_code, read_verdicts(result.stdout)) == (code, {verdict}), result.output

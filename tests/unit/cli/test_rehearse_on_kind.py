@@ -18,9 +18,9 @@ from harness.errors import BadInput, ExitCode, OvnswapError, StepFailed
 from harness.executor import LabExecutor
 from harness.executors.kind import host
 from harness.procedures import steps
-from harness.rehearsal.comparison.agreement import Aspect, find_disagreements, have_same_steps
+from harness.rehearsal.comparison import Aspect, find_disagreements, have_same_steps
 from harness.rehearsal.verdict import Verdict
-from harness.report.rehearsal_parts.comparison import DISAGREEMENT_FLAG
+from harness.report.rehearsal.comparison import DISAGREEMENT_FLAG
 from tests.support.cli import OLD_NODE, TEXT, error_of, ovnswap
 from tests.support.kind.machine import FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.kind.substitute import substitute_kind

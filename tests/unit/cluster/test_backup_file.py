@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.cluster import Database
-from harness.cluster.backup_file import as_standalone, count_rows, find_damage, without_partial_record
+from harness.cluster.backups.backup_file import as_standalone, count_rows, find_damage, without_partial_record
 
 NB = Database.NB
 SCHEMA = as_standalone([{"name": NB.schema}])

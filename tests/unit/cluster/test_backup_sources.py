@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database, Report
-from harness.cluster.backup_sources import can_block_server, select_sources
+from harness.cluster.backups.sources import can_block_server, select_sources
 from harness.errors import ExitCode, OvnswapError, Refused
 from tests.support.views import healthy, names_of
 

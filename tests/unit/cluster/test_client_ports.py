@@ -6,9 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.cluster.client_ports.probes import PortProbe, PortState, add_missing_probes
-from harness.cluster.client_ports.problems import describe_unchecked_ports, find_port_problems, ignore_departing_member
-from harness.cluster.client_ports.script import PROBE_SCRIPT, parse_probe
+from harness.cluster.client_port_probes import PROBE_SCRIPT, PortProbe, PortState, add_missing_probes, parse_probe
+from harness.cluster.client_ports import describe_unchecked_ports, find_port_problems, ignore_departing_member
 from harness.pasted import collect
 from tests.support.messages import mentions
 from tests.support.views import healthy

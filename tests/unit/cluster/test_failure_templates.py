@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.cluster import failure_templates
-from harness.cluster.failure_templates import TEMPLATES, FailureTemplate
+from harness.cluster import problems
+from harness.cluster.problems import TEMPLATES, FailureTemplate
 
 
 @pytest.mark.parametrize("template", TEMPLATES, ids=lambda template: template.summary)
@@ -20,4 +20,4 @@ def test_failure_template_summarizes_only_messages_that_it_formatted(
 
 
 def test_templates_constant_includes_every_defined_template() -> None:
-    assert set(TEMPLATES) == {value for value in vars(failure_templates).values() if isinstance(value, FailureTemplate)}
+    assert set(TEMPLATES) == {value for value in vars(problems).values() if isinstance(value, FailureTemplate)}

@@ -10,15 +10,14 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cluster import CENTRAL, gitops
-from harness.cluster.helm_annotations import HelmAnnotations, read_helm_annotations
+from harness.cluster import CENTRAL, installers
+from harness.cluster.workload_fields import HelmAnnotations, read_helm_annotations
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
 from harness.procedures import guarded
-from harness.procedures.notes.installer import add_installer_notes
-from harness.procedures.notes.timing import NoteTiming, select_tasks
-from harness.procedures.plan import load
-from harness.report.wrapping import wrap_if_prose, wrap_text
+from harness.procedures.notes import add_installer_notes
+from harness.procedures.plan import NoteTiming, load, select_tasks
+from harness.report.layout import wrap_if_prose, wrap_text
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)
@@ -27,7 +26,7 @@ V1_LIST, V2_LIST = "MASTER_NODES=" + LIST.replace(",", "\\,"), f"masterNodes={{{
 OWNER = HelmAnnotations("overlay", "releases")
 
 
-def create_view(release="v1.16.2", *, chart="", tool=gitops.HELM, owner=OWNER, **central):
+def create_view(release="v1.16.2", *, chart="", tool=installers.HELM, owner=OWNER, **central):
     """Return a view. ``chart`` is v2 for the labels of that chart, or else the annotation of ovs-ovn."""
     cluster = healthy(3, 1).put_workload(CENTRAL, managed_by=tool, helm=owner, **central)
     cluster.put_workload("ovs-ovn", helm=read_helm_annotations({"annotations": {"chart-version": chart}}))
@@ -142,12 +141,12 @@ def test_notes_name_restart_of_dpdk_daemonset(has_dpdk):
     assert any("ovs-ovn-dpdk" in note for note in list_notes(view)) == has_dpdk
 
 
-@pytest.mark.parametrize("tool", [gitops.ARGO, gitops.FLUX])
+@pytest.mark.parametrize("tool", [installers.ARGO, installers.FLUX])
 @pytest.mark.parametrize("release", ["v1.12.35", "v1.13.15"])
 def test_sync_tool_gets_settings_instead_of_command(tool, release):
     text = " ".join(list_notes(create_view(release, tool=tool)))
     assert "helm upgrade" not in text
-    assert ("remediateLastFailure" in text) == (tool == gitops.FLUX)
+    assert ("remediateLastFailure" in text) == (tool == installers.FLUX)
     assert ("replicaCount: 3" in text) == (release == "v1.12.35")
 
 
@@ -178,6 +177,6 @@ def test_saved_plan_loses_earlier_helm_advice(start):
 
 
 def test_revert_prevention_advice_has_complete_command():
-    advice = gitops.revert_prevention_advice(create_view().workload(CENTRAL), LIST)
+    advice = installers.revert_prevention_advice(create_view().workload(CENTRAL), LIST)
     arguments = run_command(find_command(advice), CHART="kube-ovn", CHART_VERSION="v1.16.2", CONTEXT="east")
     assert {"overlay", "--reuse-values", V1_LIST, V2_LIST} <= set(arguments)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster.addresses import is_ip, is_raft_address
-from harness.cluster.object_names import is_label, is_namespace, is_object_name
+from harness.cluster.names import is_label, is_namespace, is_object_name
 
 
 @pytest.mark.parametrize(

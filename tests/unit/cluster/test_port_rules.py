@@ -4,11 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from harness.cluster.ports.match import match_ports
-from harness.cluster.ports.owners import OwnerResource, PortOwners
-from harness.cluster.ports.router_ports import find_orphans, parse_router_ports
-from harness.cluster.ports.rows import Switch, find_shared_addresses, parse_port
-from harness.cluster.ports.rules import classify_port, find_wrong_pin
+from harness.cluster.nb_ports import (
+    OwnerResource,
+    PortOwners,
+    Switch,
+    classify_port,
+    find_orphans,
+    find_shared_addresses,
+    find_wrong_pin,
+    match_ports,
+    parse_port,
+    parse_router_ports,
+)
 
 MAC, IP, OTHER_IP = "0a:00:00:00:00:01", "10.16.0.2", "10.16.0.9"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.cluster.ports.owners import OwnerResource, PortOwners
+from harness.cluster.nb_ports import OwnerResource, PortOwners
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from harness.cluster.backups.restore_scripts import MAX_ARGUMENT_BYTES, NOT_SENT, STAGE, TRANSACT
+from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES, NOT_SENT, STAGE, TRANSACT
 from tests.support.backups import insert, write_backup
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")

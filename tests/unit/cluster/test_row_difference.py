@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from harness.cluster.backup_file import as_standalone
+from harness.cluster.backups.backup_file import as_standalone
 from harness.cluster.backups.row_difference import RowComparison, TableDifference, read_rows
 
 pytestmark = pytest.mark.usefixtures("real_ovsdb")

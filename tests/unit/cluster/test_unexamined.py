@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ci.pinned import V1_16_2
-from harness.cluster.unexamined import describe_unexamined
+from harness.cluster.running_releases import describe_unexamined
 from harness.gate.cluster_matrix import VERSION_PROFILES
 
 

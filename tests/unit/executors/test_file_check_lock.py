@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 
-from harness.executors.kube.file_verifier import CHECK_FILE_SCRIPT
+from harness.executors.kube.file_checks import CHECK_FILE_SCRIPT
 
 
 def test_file_check_holds_lock_on_directory_while_tool_runs(tmp_path) -> None:

@@ -1,6 +1,6 @@
 """The evaluation of ping output in the application measurements."""
 
-from harness.executors.kind.applications import ApplicationImpact, parse_replies
+from harness.executors.kind.data_plane import ApplicationImpact, parse_replies
 
 
 def test_interruptions_count_only_echo_replies() -> None:

@@ -19,7 +19,16 @@ from harness import executors
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import BadInput
-from harness.executors.kind import _download, executor, faults, host, installation, lab_script, lifecycle, requirements
+from harness.executors.kind import (
+    executor,
+    faults,
+    host,
+    installation,
+    kind_release,
+    lab_script,
+    lifecycle,
+    requirements,
+)
 from tests.support.kind.machine import LAB, FakeCluster, Machine, create_machine, replace_cluster
 from tests.support.views import healthy
 
@@ -276,7 +285,7 @@ def test_session_stops_once_without_traceback_if_setup_fails(pytester, machine, 
         machine.set_inotify_limits(64, 8192)
     if problem == "download":
         (machine.state / "bin" / "kind").unlink()
-        monkeypatch.setattr(_download, "_fetch", lambda url, path: path.write_text("corrupt", encoding="utf-8"))
+        monkeypatch.setattr(kind_release, "_fetch", lambda url, path: path.write_text("corrupt", encoding="utf-8"))
     cluster.can_create = problem != "create"
     result = pytester.runpytest_inprocess(*arguments)
     assert result.ret == pytest.ExitCode.TESTS_FAILED
@@ -288,7 +297,7 @@ def test_session_stops_once_without_traceback_if_setup_fails(pytester, machine, 
 
 def test_session_and_script_use_downloaded_kind(pytester, machine: Machine, cluster: FakeCluster, monkeypatch) -> None:
     kind = (machine.state / "bin" / "kind").rename(machine.state / "downloaded")
-    monkeypatch.setattr(_download, "ensure_pinned_kind", lambda report: kind)
+    monkeypatch.setattr(kind_release, "ensure_pinned_kind", lambda report: kind)
     result = pytester.runpytest_inprocess("--ovn-keep")
     result.assert_outcomes(passed=1, skipped=2)
     assert f"{kind} delete cluster --name fake" in result.stdout.str()
@@ -300,7 +309,7 @@ def test_session_and_script_use_downloaded_kind(pytester, machine: Machine, clus
 def test_kind_is_not_downloaded_if_images_are_built_from_packages(machine: Machine, monkeypatch) -> None:
     (machine.state / "bin" / "kind").unlink()
     monkeypatch.setenv("LAB_KUBERNETES", "1.34")
-    monkeypatch.setattr(_download, "ensure_pinned_kind", lambda report: pytest.fail("kind was downloaded"))
+    monkeypatch.setattr(kind_release, "ensure_pinned_kind", lambda report: pytest.fail("kind was downloaded"))
     lifecycle._download_kind_if_missing(print)
 
 

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from harness.errors import OvnswapError
-from harness.executors.kind import _pods, pod_network
-from harness.scenario.pod_network import assert_pod_network_works
+from harness.executors.kind import data_plane
+from harness.scenario import assert_pod_network_works
 from tests.support.views import healthy
 
 VIEW = healthy(3).view()
@@ -54,8 +54,8 @@ class Kubectl:
 )
 def test_network_check_names_broken_node_and_deletes_pods(monkeypatch, fault, expected):
     kubectl = Kubectl(**fault)
-    monkeypatch.setattr(_pods, "kubectl", kubectl)
-    assert [problem.partition(":")[0] for problem in pod_network.find_network_problems(VIEW)] == expected
+    monkeypatch.setattr(data_plane, "kubectl", kubectl)
+    assert [problem.partition(":")[0] for problem in data_plane.find_network_problems(VIEW)] == expected
     assert not kubectl.pods
 
 
@@ -65,6 +65,6 @@ def test_network_check_names_broken_node_and_deletes_pods(monkeypatch, fault, ex
 )
 def test_scenario_fails_for_lost_pings_only_with_chart(monkeypatch, backend, install, is_checked):
     monkeypatch.setenv("LAB_INSTALL", install)
-    monkeypatch.setattr(_pods, "kubectl", Kubectl(lost=range(6)))
+    monkeypatch.setattr(data_plane, "kubectl", Kubectl(lost=range(6)))
     with pytest.raises(AssertionError, match=BROKEN_NODE) if is_checked else nullcontext():
         assert_pod_network_works(SimpleNamespace(name=backend, view=lambda: VIEW))

@@ -14,13 +14,13 @@ import pytest
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
 from harness.errors import BadInput, Refused
-from harness.executors.kube import api, credential_plugin, kubeconfig, pod_exec, proxy, redaction, tls
+from harness.executors.kube import api, credentials, kubeconfig, pod_exec, redaction, tls, transport
 from harness.executors.kube.credentials import Credential, Credentials
 from tests.support.api_server import api_server, status
 
 SECRET = "c2VjcmV0LXRva2Vu"
 SERVER = "https://127.0.0.1:6443"  # No test connects to it.
-PLUGIN = {"apiVersion": credential_plugin.API_VERSIONS[0], "command": "echo", "args": [SECRET]}
+PLUGIN = {"apiVersion": credentials.API_VERSIONS[0], "command": "echo", "args": [SECRET]}
 
 
 @pytest.fixture(autouse=True)
@@ -162,8 +162,8 @@ def test_environment_proxy_honors_no_proxy(
 ) -> None:
     monkeypatch.setenv("https_proxy", "127.0.0.1:3128")
     monkeypatch.setenv("NO_PROXY", no_proxy)
-    selected = proxy.select_proxy(kubeconfig.load(write(tmp_path, {}, {"server": f"https://{host}:6443"}), "prod"))
-    assert selected == (proxy.Proxy("http", "127.0.0.1:3128") if is_proxied else None)
+    selected = transport.select_proxy(kubeconfig.load(write(tmp_path, {}, {"server": f"https://{host}:6443"}), "prod"))
+    assert selected == (transport.Proxy("http", "127.0.0.1:3128") if is_proxied else None)
 
 
 def test_credential_is_redacted_if_server_echoes_it(tmp_path: Path) -> None:

@@ -17,7 +17,8 @@ import pytest
 
 pytest.importorskip("kubernetes", reason="the package kubernetes is missing: pip install 'ovnswap[kube]'")
 
-from harness.cluster import Database, backup_file, raft_status
+from harness.cluster import Database, raft_status
+from harness.cluster.backups import backup_file
 from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.api import ApiServerClient, connect
 from harness.executors.kube.pod_exec import ContainerRef, ExecOutcome

@@ -13,10 +13,10 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.executors.kind.executor import KindExecutor
 from harness.executors.kind.faults import KindFaults
 from harness.executors.kube import ovsdb_commands
-from harness.executors.kube._peer_contact import find_contact
 from harness.executors.kube.executor import POLL_INTERVAL
 from harness.executors.kube.pod_exec import ExecOutcome, ExecResult
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.executors.kube.status_watch import find_contact
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor
 from tests.support.operations.backend_adapter import LabJob, finished_job, lab, real  # noqa: F401

@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.cluster import Database
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.executor import Capability, Reply

@@ -18,10 +18,10 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.executors.ovsdb import database_files, jsonrpc, linux, run_directories
+from harness.executors.ovsdb import database_files, jsonrpc, processes, run_directories
 from harness.executors.ovsdb.clock import Workers
 from harness.executors.ovsdb.database_files import Format
-from harness.runbooks.execution.script_run import open_sandbox_lab
+from harness.runbooks.execution.sandbox_lab import open_sandbox_lab
 
 A, B, C = (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "abc")
 AT = {sid: f"tcp:[10.0.0.{i}]:6643" for i, sid in enumerate((A, B, C), 1)}
@@ -237,9 +237,9 @@ def test_sweep_keeps_directory_of_active_run(base: Path) -> None:
 
 def exited_run_name() -> str:
     process = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)
-    start = linux.start_ticks(process.pid)
+    start = processes.start_ticks(process.pid)
     process.communicate(b"\n")
-    return f"ovnswap-{linux.pid_namespace()}-{process.pid}-{start}-abc"
+    return f"ovnswap-{processes.pid_namespace()}-{process.pid}-{start}-abc"
 
 
 def wait_for_run_process(directory: Path) -> None:
@@ -273,7 +273,7 @@ def test_sweep_skips_kept_foreign_and_symlinked_directories(base: Path) -> None:
     kept = base / exited_run_name()
     kept.mkdir()
     run_directories.mark_as_kept(kept)
-    other_namespace = base / kept.name.replace(str(linux.pid_namespace()), "1")
+    other_namespace = base / kept.name.replace(str(processes.pid_namespace()), "1")
     other_namespace.mkdir()
     (base / "ovnswap-notes").mkdir()
     (base / f"{kept.name}d").symlink_to(kept)
@@ -282,8 +282,8 @@ def test_sweep_skips_kept_foreign_and_symlinked_directories(base: Path) -> None:
 
 
 def test_sweep_removes_directory_if_owner_pid_was_reused(base: Path) -> None:
-    ticks = linux.start_ticks(os.getpid())
+    ticks = processes.start_ticks(os.getpid())
     assert ticks is not None
-    directory = base / f"ovnswap-{linux.pid_namespace()}-{os.getpid()}-{ticks - 1}-abc"
+    directory = base / f"ovnswap-{processes.pid_namespace()}-{os.getpid()}-{ticks - 1}-abc"
     directory.mkdir()
     assert run_directories.remove_abandoned_directories() == (directory,)

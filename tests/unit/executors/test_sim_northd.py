@@ -8,8 +8,8 @@ from ci.pinned import V1_16_2
 from harness.cluster import Database, nb_leader
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Reply
-from harness.executors.sim._northd_connections import Backoff, NorthdConnections
 from harness.executors.sim.executor import SimulatedExecutor
+from harness.executors.sim.northd import Backoff, NorthdConnections
 from harness.lab import Lab
 from harness.procedures import guarded
 from harness.procedures.membership import PlanOptions

@@ -11,7 +11,7 @@ from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.nodes.power import NodePower
-from harness.executors.sim._northd_lock import TIE_CHOICE
+from harness.executors.sim.northd import TIE_CHOICE
 from harness.lab import Lab
 from harness.scenario import leader, move_leadership_away
 from harness.tape import Edit, Tape, parse

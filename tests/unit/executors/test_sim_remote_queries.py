@@ -13,8 +13,8 @@ from harness.cluster import Database
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.base_runtime import ResultCallback
-from harness.executors.sim._remote_queries import TOOL_START_SECONDS, RemoteQueries
 from harness.executors.sim.machine import SimulatedMachine
+from harness.executors.sim.ovn_central import TOOL_START_SECONDS, RemoteQueries
 from harness.scenario import leader
 from harness.tape import Edit, Tape
 from tests.support.truth.lab import Lab

@@ -12,7 +12,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.executors.kube.pod_exec import parse_result
 from harness.runbooks.execution.script_run import run_script
-from harness.scenario import waits
+from harness.scenario import session
 from harness.tape import Tape
 from tests.support.truth.console import run_command, run_on_node
 from tests.support.truth.lab import Lab
@@ -56,7 +56,7 @@ def test_crashed_container_restarts_only_after_kubelet_starts(lab):
     lab.sleep(300)
     assert lab.machines.hosts[SECOND].server(Database.NB) is None
     assert lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
-    waits.wait_until_healthy(lab)
+    session.wait_until_healthy(lab)
     assert lab.view().central_pod(SECOND).restarts == 1
 
 
@@ -64,7 +64,7 @@ def test_reboot_starts_stopped_kubelet(lab):
     assert run_on_node(lab, SECOND, "systemctl stop kubelet && reboot").code == 0
     assert not lab.inject(Fault(FaultKind.KUBELET_STOP, (SECOND,)))
     lab.sleep(180)
-    waits.wait_until_healthy(lab)
+    session.wait_until_healthy(lab)
     assert lab.view().node(SECOND).ready
     assert not lab.inject(Fault(FaultKind.KUBELET_START, (SECOND,)))
 

@@ -23,8 +23,7 @@ from fake_raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from harness.model_checker.checker import OVSDB, Violation, explore
-from harness.model_checker.counterexample import CounterexampleAction
+from harness.model_checker.checker import OVSDB, CounterexampleAction, Violation, explore
 from harness.model_checker.model import Bounds, MoveKind, Property
 from tests.support.fake_raft.cluster import Cluster, SeededChoices, address, sid
 

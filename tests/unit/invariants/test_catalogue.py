@@ -6,7 +6,7 @@ import pytest
 
 from harness.invariants import CATALOGUE, Invariant, Violation
 from harness.invariants.base import RunNote, find_invariant_id
-from harness.invariants.ghost_state import RAFT_EVENT_KINDS
+from harness.invariants.raft_history import RAFT_EVENT_KINDS
 
 
 def overrides_any(prop: type[Invariant], *names: str) -> bool:

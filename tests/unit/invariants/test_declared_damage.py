@@ -5,8 +5,17 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Database
-from harness.invariants import CATALOGUE, RAFT, Damage, EndState, Invariant, Monitor, OneClusterId, Violation
-from harness.invariants.damage import rate_damage
+from harness.invariants import (
+    CATALOGUE,
+    RAFT,
+    Damage,
+    EndState,
+    Invariant,
+    Monitor,
+    OneClusterId,
+    Violation,
+    rate_damage,
+)
 from tests.support.views import healthy
 
 

@@ -11,9 +11,9 @@ from harness.cluster import CENTRAL, Database
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Monitor, OperatorAction, RunContext
-from harness.invariants._procedure.responsibility import is_loss_caused_by_fault
 from harness.invariants.actions import AUTOMATION, OPERATOR
 from harness.invariants.outages import StopMethod, StopRequest
+from harness.invariants.procedure.quorum import is_loss_caused_by_fault
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position

@@ -7,8 +7,8 @@ import pytest
 
 from harness import Fault, FaultKind, Plan, create_cluster, procedures, scenario
 from harness.cluster import CENTRAL
-from harness.cluster.event_tags import EventKind
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, FaultPlan, TimedFault
+from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.view import Versions
 from harness.errors import StepFailed

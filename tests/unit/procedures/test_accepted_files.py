@@ -6,9 +6,8 @@ import shlex
 from dataclasses import replace
 
 from harness.cluster import ClusterView
-from harness.cluster.logs.acceptance import parse_acceptance
-from harness.cluster.preflight import REFUSED, Check
-from harness.cluster.symptoms import Symptom, SymptomKind
+from harness.cluster.evidence import Symptom, SymptomKind
+from harness.cluster.preflight import REFUSED, Check, parse_acceptance
 from harness.procedures.stop.checks import check_stop
 from tests.support.views import B, C, healthy
 

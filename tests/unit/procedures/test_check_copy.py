@@ -10,10 +10,10 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import CENTRAL, DATABASES, Database, health
-from harness.cluster.backups.copy_scripts import PRINT_BACKUP, as_one_line
+from harness.cluster.backups.scripts import PRINT_BACKUP, as_one_line
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.file_problem import FileState
-from harness.cluster.file_reading import parse_reading
+from harness.cluster.file_checks import parse_reading
+from harness.cluster.file_states import FileState
 from harness.cluster.spec import ClusterSpec
 from harness.errors import OvnswapError
 from harness.procedures.request import PlanRequest, build_plan

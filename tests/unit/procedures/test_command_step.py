@@ -22,11 +22,11 @@ from harness.export.commands import step_commands
 from harness.export.script import render_script, required_functions, step_calls
 from harness.operations.custom import local_commands
 from harness.procedures import steps
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.exposure import measure_exposure
-from harness.report.wrapping import wrap_command
+from harness.report.layout import wrap_command
 from tests.support import team_procedures
 from tests.support.cli import ovnswap
 from tests.support.team_procedures import WORDS

@@ -10,10 +10,10 @@ from harness.cluster import DATABASES, Database
 from harness.errors import Inconclusive, StepFailed, WaitTimeout
 from harness.executor import Reply
 from harness.procedures import guarded, steps
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
 from harness.procedures.planning.saved_plans import reuse_saved_plan
-from harness.procedures.recovery.compaction import add_compaction
-from harness.procedures.remedies import diagnose
+from harness.procedures.recovery.final_steps import add_compaction
 from tests.support.messages import mentions
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import A, B, C, Cluster, healthy

@@ -17,9 +17,8 @@ from harness.cluster import CENTRAL, DATABASES, RolloutStatus
 from harness.cluster.forecast import Forecast
 from harness.errors import Inconclusive, OvnswapError, WaitTimeout
 from harness.executor import Capability, Reply
-from harness.procedures import remedies
-from harness.procedures.planning import order_search, order_steps
-from harness.procedures.planning._order import from_view
+from harness.procedures.advice.search import build_plan_with_remedies, diagnose, needs_remedy
+from harness.procedures.planning.order import from_view, search, to_steps
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from tests.support.cluster_descriptions import AT, NAMES, abbreviate_addresses, build_cluster
@@ -207,7 +206,7 @@ PARTS = {
 
 def evaluate_plan(part, arguments, scene):
     try:
-        plan = (remedies.build_plan_with_remedies if part == "advice" else build_plan)(
+        plan = (build_plan_with_remedies if part == "advice" else build_plan)(
             parse_request(arguments), scene.view, scene.files
         )
     except OvnswapError as error:
@@ -246,12 +245,10 @@ def format_moves(members, options, view):
     dead = sum(1 << at for at, host in enumerate(hosts) if not getattr(view.node_at(host), "ready", False))
     kinds = "unsteered" not in options, "deletes" in options, "careless" not in options
     first = first._replace(kept="kept" in options)
-    change = order_search.OrderSearch(first, sum(1 << hosts.index(host) for host in after), dead, *kinds)
+    change = search.OrderSearch(first, sum(1 << hosts.index(host) for host in after), dead, *kinds)
     result = []
     for (verb, what), state, cost in change.list_moves(first):
-        target = (
-            names(1 << what) if verb in order_steps.NODE_COMMANDS else what if verb.name == "SCALE" else names(what)
-        )
+        target = names(1 << what) if verb in to_steps.NODE_COMMANDS else what if verb.name == "SCALE" else names(what)
         pods = " ".join(f"{names(1 << at)}:{names(env)}" for at, env in enumerate(state.pods) if env)
         effects = f" pods {pods}" * (state.pods != first.pods) + f" nb {names(state.nb)}" * (state.nb != first.nb)
         result.append(f"{verb.name} {target}".strip() + f" {'/'.join(map(str, cost))}{effects}")
@@ -265,7 +262,7 @@ def evaluate_case(case):
     if first == "status":  # The advice of ``ovnswap status``. The suffix ``during a run`` is optional.
         view = scenes[0].view
         files = {node.name: scenes[0].files(node.name) for node in view.nodes}
-        result = format_advice(filter(remedies.needs_remedy, remedies.diagnose(view, files, begun=bool(rest))))
+        result = format_advice(filter(needs_remedy, diagnose(view, files, begun=bool(rest))))
     elif first == "moves":
         result = format_moves(rest[1], rest[2:], scenes[0].view)
     elif " of plan " in question:

@@ -16,8 +16,8 @@ from harness.errors import BadInput
 from harness.invariants import Invariant
 from harness.pasted.raft_status import find_missing_part
 from harness.pasted.transcript import ParsedCommand
+from harness.procedures.advice.search import diagnose
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.remedies import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import KeepPodForLast, Scale, SetAside, Step, StopMachine, projection
 from harness.runner.executor_wrapper import ExecutorWrapper

@@ -12,7 +12,7 @@ from examples.runbooks import replacement
 from harness import ClusterSpec, Plan, create_cluster
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault

@@ -17,9 +17,9 @@ from harness.export.script import render_script
 from harness.manual.topics import load_details
 from harness.operations.replan import replan
 from harness.procedures import documented, guarded, steps
-from harness.procedures.notes.installer import add_installer_notes
+from harness.procedures.custom.python_procedure import PythonProcedure
+from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan, Target, load
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.paths import ROOT
 from tests.support.views import healthy, names_of

@@ -12,7 +12,7 @@ from harness.cluster.preflight import REFUSED
 from harness.procedures import guarded
 from harness.procedures.diagnosis.database_health import measure_database
 from harness.procedures.stop.checks import check_stop
-from harness.procedures.stop.replication_watch import ReplicationWatch
+from harness.procedures.stop.live import ReplicationWatch
 from tests.support.views import A, B, C, Cluster, D, healthy
 
 SB = Database.SB

@@ -31,7 +31,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.runner import Progress, Runner
 from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.scenario import leader, swap
-from harness.scenario.waits import wait_until_healthy
+from harness.scenario.session import wait_until_healthy
 from harness.tape import Tape
 
 SPEC = ClusterSpec(spares=1, versions=V1_16_2, version_compatibility=CHART_V2_VERSION_COMPATIBILITY)

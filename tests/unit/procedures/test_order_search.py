@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.procedures.planning._order.model import CommandKind, ModelCommand, ModelState, OrderCost
-from harness.procedures.planning.order_search import OrderSearch, find_best_order
+from harness.procedures.planning.order.model import CommandKind, ModelCommand, ModelState, OrderCost
+from harness.procedures.planning.order.search import OrderSearch, find_best_order
 
 VERBS = ("remove", "add", "replace")
 

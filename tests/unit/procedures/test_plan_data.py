@@ -12,9 +12,8 @@ from harness.cluster import CENTRAL, DATABASES, Versions
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput
 from harness.procedures import mutations, steps
-from harness.procedures.plan import Plan, Target, load
+from harness.procedures.plan import ClusterFingerprint, Plan, Target, load
 from harness.procedures.planning import lookup
-from harness.procedures.planning.fingerprint import ClusterFingerprint
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.request import PlanRequest
 from harness.procedures.safe_points import find_complete_steps

@@ -15,13 +15,12 @@ from harness.errors import BadInput, NothingToDo
 from harness.procedures import careless, guarded, mutations, recover, restore, steps
 from harness.procedures.advice.candidates import CandidatePlans
 from harness.procedures.advice.remedy import Remedy
-from harness.procedures.advice.search import RemedySearch
+from harness.procedures.advice.search import WAIT_ADVICE, RemedyFinder, RemedySearch, _prefer_requested_command
 from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, check_reserved_label
-from harness.procedures.recovery.questions import ask_for_authoritative_copy
+from harness.procedures.recovery.facts import ask_for_authoritative_copy
 from harness.procedures.recovery.sources import report_unknown_terms
-from harness.procedures.remedies import WAIT_ADVICE, RemedyFinder, _prefer_requested_command
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.request import PlanRequest
 from tests.support.messages import mentions

@@ -12,8 +12,8 @@ from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, create_cluster, scenario
 from harness.executor import LabExecutor
 from harness.procedures import guarded
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import Plan
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
 
 pytestmark = pytest.mark.slow

@@ -11,9 +11,9 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.placement import OWN_LABEL, is_reserved
 from harness.cluster.preflight import Check
 from harness.procedures import guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.guarded import retire
 from harness.procedures.plan import Plan
-from harness.procedures.remedies import diagnose
 from harness.procedures.steps import ConfirmEnd, RollNextPod
 from tests.support.messages import mentions
 from tests.support.views import A, B, C, Cluster, D, healthy

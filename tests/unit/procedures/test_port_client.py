@@ -6,12 +6,11 @@ import json
 
 import pytest
 
-from harness.cluster.backups.restore_scripts import MAX_ARGUMENT_BYTES
-from harness.cluster.ports.rows import Switch, parse_port
-from harness.cluster.ports.rules import SuspectPort
+from harness.cluster.backups.scripts import MAX_ARGUMENT_BYTES
+from harness.cluster.nb_ports import SuspectPort, Switch, parse_port
 from harness.errors import StepFailed
 from harness.executor import Reply
-from harness.procedures.steps.port_client import PortClient
+from harness.procedures.steps.ports import PortClient
 
 
 class StubServer:

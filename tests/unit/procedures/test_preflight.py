@@ -10,8 +10,8 @@ import pytest
 from harness.cluster import ClusterView, Database
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES, OK, REFUSED, WARN, Check
 from harness.procedures import guarded
+from harness.procedures.advice.search import RemedyFinder
 from harness.procedures.diagnosis import plan_checks
-from harness.procedures.remedies import RemedyFinder
 from tests.support.messages import mentions
 from tests.support.views import Cluster, central_pod, healthy, names_of
 

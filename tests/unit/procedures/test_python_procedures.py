@@ -22,7 +22,7 @@ from harness.gate.stages import partition_clusters
 from harness.gate.subject import subject_from_function
 from harness.operations.replan import replan
 from harness.procedures import steps
-from harness.procedures.python_procedure import ProcedureNotNamed, PythonProcedure
+from harness.procedures.custom.python_procedure import ProcedureNotNamed, PythonProcedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault

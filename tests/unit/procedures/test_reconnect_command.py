@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from harness.cluster.ovs_restart.sb_remote import build_reconnect_command
+from harness.cluster.switches import build_reconnect_command
 from harness.export.script import required_functions
 
 VSCTL = """#!/bin/sh

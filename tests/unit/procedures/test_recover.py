@@ -17,7 +17,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, NeedsOutput, NothingToDo, Refused
 from harness.procedures.recover import recover
-from harness.procedures.recover_errors import CopyProblem
+from harness.procedures.recovery.missing_copies import CopyProblem
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import Backup, FoundCluster, SetOldAside
 from harness.rehearsal.faults.initial import inject_initial_faults

@@ -13,12 +13,12 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, DatabaseCopy, NodeFiles, Versions, health
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures import steps
 from harness.procedures.recover import recover
-from harness.procedures.recover_damaged import discount_damaged_copies, find_unsearched_nodes
+from harness.procedures.recovery.damaged_files import discount_damaged_copies, find_unsearched_nodes
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.runner import Runner
 from tests.support.views import A, B, C, healthy

@@ -10,9 +10,9 @@ from harness.cluster import DATABASES, Database, DatabaseCopy, NodeFiles
 from harness.errors import BadInput
 from harness.procedures import steps
 from harness.procedures.recover import recover
-from harness.procedures.recover_errors import CopyProblem
 from harness.procedures.recovery import decide, decide_rebuild, losses
 from harness.procedures.recovery.facts import gather_facts
+from harness.procedures.recovery.missing_copies import CopyProblem
 from tests.support.messages import mentions
 from tests.support.views import healthy
 

@@ -8,12 +8,12 @@ import pytest
 
 from harness.cluster import CENTRAL, DATABASES, Database, DatabaseCopy, NodeFiles
 from harness.cluster.database_copy import LAST_COPY, copies_ahead
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import steps
 from harness.procedures.recover import recover
-from harness.procedures.recover_leftovers import plan_leftover_cleanup
+from harness.procedures.recovery.leftover_files import plan_leftover_cleanup
 from harness.procedures.recovery.resume_restore import plan_remaining_restore
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps.projection import with_workload

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from harness.cluster import CENTRAL, Database
-from harness.cluster.backups.restore_scripts import NOT_SENT
+from harness.cluster.backups.scripts import NOT_SENT
 from harness.errors import BadInput, Inconclusive, Refused, StepFailed
 from harness.executor import Capability, Reply
-from harness.operations.backups.restore_difference import with_comparison
-from harness.procedures.notes.outage import describe_outage
+from harness.operations.backups.restore_checks import with_comparison
+from harness.procedures.notes import describe_outage
 from harness.procedures.plan import load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.restore import NETWORK_POLICY_NOTE, restore

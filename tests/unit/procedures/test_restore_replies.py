@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.backups.restore_scripts import NOT_SENT
 from harness.cluster.backups.row_difference import DatabaseRows
+from harness.cluster.backups.scripts import NOT_SENT
 from harness.errors import Inconclusive, Refused, StepFailed
 from harness.executor import Capability, Reply
 from harness.procedures.steps import restore as restore_module

@@ -12,8 +12,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database
-from harness.cluster.chassis import delete_command
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import chassis_delete_command
 from harness.errors import BadInput, NothingToDo
 from harness.procedures import guarded
 from harness.procedures.guarded import retire
@@ -90,7 +90,7 @@ def test_chassis_command_fails_if_database_does_not_respond(tmp_path):
     sbctl.write_text("#!/bin/sh\nexit 3\n")
     sbctl.chmod(0o755)
     path = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    assert subprocess.run(delete_command(C), env=path, check=False).returncode == 3
+    assert subprocess.run(chassis_delete_command(C), env=path, check=False).returncode == 3
 
 
 @pytest.mark.real_ovsdb

@@ -11,11 +11,11 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
-from harness.cluster.runs.symptom import STALE_MEMBER, UNRESPONSIVE
+from harness.cluster.problems import STALE_MEMBER, UNRESPONSIVE
 from harness.cluster.spec import ClusterSpec
 from harness.executor import LabExecutor
 from harness.procedures import guarded
-from harness.procedures.remedies import build_plan_with_remedies
+from harness.procedures.advice.search import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab

@@ -12,7 +12,7 @@ from harness.errors import Refused
 from harness.export.script import _load_functions
 from harness.procedures import guarded, rules, steps
 from harness.procedures.rules.base import Guard, NotEnforced, Precondition, Problem, for_each, only_if
-from harness.procedures.safety_rules import RULES, RULES_BY_ID, SafetyRule
+from harness.procedures.rules.catalogue import RULES, RULES_BY_ID, SafetyRule
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.runner import Runner
 from harness.tape import Tape

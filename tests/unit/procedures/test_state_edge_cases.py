@@ -9,11 +9,10 @@ import pytest
 from harness.cluster import CENTRAL, Database, health
 from harness.cluster.preflight import REFUSED, Check
 from harness.errors import NothingToDo
-from harness.procedures import remedies
 from harness.procedures.advice import direct_fixes
-from harness.procedures.planning import order_search, order_steps
-from harness.procedures.planning._order import model
-from harness.procedures.recover_errors import APPLY_EXPLANATION
+from harness.procedures.advice.search import RemedyFinder, diagnose
+from harness.procedures.planning.order import model, search, to_steps
+from harness.procedures.recovery.missing_copies import APPLY_EXPLANATION
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.rules.others_healthy import check_restart_keeps_quorum
 from harness.procedures.rules.queries import find_healthy_server
@@ -55,12 +54,12 @@ def test_adding_existing_member_has_nothing_to_do_despite_outdated_ovs_pod_on_de
 def test_step_order_does_not_reuse_node_ips_of_pods_with_other_outdated_settings():
     view = build_cluster("3, held ab").view
     behind = with_central_pods(view, (replace(pod, behind=True) for pod in view.pods_of(CENTRAL)))
-    lists = [order_steps.choose_order(item, (AT["a"], AT["b"])).change.earlier_node_ips for item in (view, behind)]
+    lists = [to_steps.choose_order(item, (AT["a"], AT["b"])).change.earlier_node_ips for item in (view, behind)]
     assert lists == [{0b011, 0b111}, {0b011}]
 
 
 def test_step_order_does_not_reuse_node_ips_that_starts_with_non_member():
-    order = order_steps.choose_order(build_cluster("3, node-ips dabc").view, (AT["a"], AT["b"]))
+    order = to_steps.choose_order(build_cluster("3, node-ips dabc").view, (AT["a"], AT["b"]))
     assert [order.node_ips_by_mask[item] for item in order.change.earlier_node_ips] == [(AT["a"], AT["b"], AT["c"])]
 
 
@@ -73,9 +72,7 @@ def test_server_unaware_of_its_kick_is_not_healthy():
 
 def test_advice_suggests_reconcile_for_unknown_address_in_node_ips():
     built = build_cluster("3, node-ips abcg")
-    remedy = remedies.RemedyFinder(built.view, built.files).add_remedy(
-        Check("HALFWAY", REFUSED, "listed", hosts=(AT["g"],))
-    )
+    remedy = RemedyFinder(built.view, built.files).add_remedy(Check("HALFWAY", REFUSED, "listed", hosts=(AT["g"],)))
     assert remedy.todo.startswith(direct_fixes.RECONCILE_ADVICE)
 
 
@@ -87,9 +84,9 @@ def test_restart_of_non_member_is_allowed_without_quorum():
 
 def test_plan_is_refused_if_search_finds_no_order(monkeypatch):
     monkeypatch.setattr(
-        order_steps,
+        to_steps,
         "find_best_order",
-        lambda _: order_search.SearchResult((), model.OrderCost(), order_search.MAX_STATES),
+        lambda _: search.SearchResult((), model.OrderCost(), search.MAX_STATES),
     )
     assert [check.id for check in plan("3", "add", "d").refusals] == ["NO-ORDER"]
 
@@ -114,4 +111,4 @@ def test_removal_quorum_check_excludes_member_without_leader():
 
 def test_advice_suggests_apply_if_files_were_not_inspected():
     built = build_cluster("3, crashing bc, no-leader both, files-unseen")
-    assert APPLY_EXPLANATION in remedies.diagnose(built.view)[0].todo
+    assert APPLY_EXPLANATION in diagnose(built.view)[0].todo

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus, rollout_hold
+from harness.cluster import CENTRAL, ClusterView, Database, Fact, Node, NodeFiles, RolloutStatus, rollouts
 from harness.cluster.backups.row_difference import RowDifference, TableDifference
 from harness.errors import OvnswapError, StepFailed
 from harness.executor import Capability, Reply
 from harness.procedures import guarded, steps
+from harness.procedures.custom.python_procedure import ProcedureError, PythonProcedure
 from harness.procedures.plan import Plan, Target, load
-from harness.procedures.python_procedure import ProcedureError, PythonProcedure
 from harness.procedures.steps import Step, restore
 from harness.procedures.steps.arguments import ARGUMENT_FORMS
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
@@ -191,7 +191,7 @@ class RecordingExecutor:
 
     def __getattr__(self, name: str):
         def record(*arguments, **options):
-            self.calls.append((name, arguments, options, rollout_hold.is_hold_requested()))
+            self.calls.append((name, arguments, options, rollouts.is_hold_requested()))
             if len(self.calls) == 20:
                 raise StepFailed("the cluster does not change")
             results = {

@@ -10,7 +10,7 @@ from contextlib import closing
 from ci.pinned import V1_13_OVS_3_1
 from harness import ClusterSpec, ClusterView, Plan, create_cluster
 from harness.procedures import guarded, steps
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 
 
 def current_line() -> int:

@@ -13,7 +13,7 @@ import pytest
 from harness.cluster import CENTRAL, Database, run_record
 from harness.cluster.run_record import STOPPED
 from harness.errors import BadInput
-from harness.operations import connection, history
+from harness.operations import connection, incomplete_change
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import guarded, steps
 from harness.procedures.steps import (
@@ -102,7 +102,7 @@ def test_stored_record_identifies_step_that_timed_out(
     record = run_record.from_dict(stored | {"said": f"waited 120 s for {title}: no pod yet"})
     monkeypatch.setattr(connection, "read_lock", lambda _executor: (None, (record,)))
     view = healthy(3, 1).label(SPARE).view()  # The run has labeled the node before it waits for a pod.
-    change = history.unfinished_change(SimpleNamespace(files=lambda _node: None), view)
+    change = incomplete_change.unfinished_change(SimpleNamespace(files=lambda _node: None), view)
     assert change is not None
     assert change.goes_on is can_resume
 

@@ -13,9 +13,8 @@ from ci.searches.state import SearchCase
 from harness import executors
 from harness.cluster import CENTRAL, Database, DatabaseCopy, NodeFiles
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.file_source import FileSource
-from harness.cluster.logs.acceptance import FILE_NOT_VERIFIED, Acceptance
-from harness.cluster.preflight import WARN, Check
+from harness.cluster.file_states import FileSource
+from harness.cluster.preflight import FILE_NOT_VERIFIED, WARN, Acceptance, Check
 from harness.cluster.run_record import DONE, STOPPED, RunRecord
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode

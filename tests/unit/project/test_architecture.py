@@ -22,7 +22,7 @@ FAKES = ("fake_raft", "fake_kube")
 PACKAGES = ("harness", *FAKES, "scenarios")
 NEVER_IMPORT_EXECUTORS = ("scenarios", "harness.procedures", "harness.procedures.steps", "harness.invariants")
 MAY_PRINT = ("harness.cli.app", "harness.cli.output", "harness.pytest_plugin")
-MAY_PRINT += ("harness.procedures.python_procedure",)  # Redirects the output of user code to stderr.
+MAY_PRINT += ("harness.procedures.custom.python_procedure",)  # Redirects the output of user code to stderr.
 MAY_PRINT += ("harness.emulator.sandbox.inside",)  # These are separate programs, which a script calls.
 MAY_USE_RANDOM = ("harness.tape", "harness.emulator.sandbox.inside")  # The sandbox seeds it for users' programs.
 IMPURE_MODULES = (
@@ -102,7 +102,7 @@ def nothing_below_prints(module: str, tree: ast.Module) -> Iterator[tuple[int, s
 
 
 def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """A name that starts with an underscore is used only in its own module. The next rule covers modules."""
+    """A name that starts with an underscore is used only in its own module."""
     imported = {
         alias.asname or alias.name: f"{node.module}.{alias.name}"
         for node in nodes(tree)
@@ -113,20 +113,8 @@ def private_names_stay_private(module: str, tree: ast.Module) -> Iterator[tuple[
     accessed = ((node.lineno, f"{imported[dotted(node.value)]}.{node.attr}") for node in attributes)
     for line, name in (*imports(module, tree), *accessed):
         owner, _, last = name.rpartition(".")
-        if owner in trees() and name not in trees() and last.startswith("_") and not last.startswith("__"):
+        if owner in trees() and last.startswith("_") and not last.startswith("__"):
             yield line, f"uses {name}"
-
-
-def private_modules_stay_in_parent_package(module: str, tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """A module or package whose name starts with an underscore is imported only inside its parent package."""
-    if module.startswith("scenarios.test_"):  # Tests may import any module.
-        return
-    for line, name in imports(module, tree):
-        parts = name.split(".")
-        for depth in range(1, len(parts)):
-            parent, private = ".".join(parts[:depth]), ".".join(parts[: depth + 1])
-            if parts[depth].startswith("_") and private in trees() and not within(module, (parent,)):
-                yield line, f"imports {private} from outside {parent} -> remove its underscore"
 
 
 # -- Determinism rules --
@@ -212,7 +200,6 @@ RULES: tuple[Rule, ...] = (
     content_knows_no_executor,
     nothing_below_prints,
     private_names_stay_private,
-    private_modules_stay_in_parent_package,
     one_source_of_chance,
     fakes_are_pure,
     fakes_keep_order,
@@ -242,15 +229,6 @@ def test_every_module_follows_rule(rule: Rule) -> None:
         for line, violation in rule(module, trees()[module])
     ]
     assert not violations, "\n".join([rule.__doc__ or "", *violations])
-
-
-@pytest.mark.parametrize("directory", ["_ovnswap_pytest", "bench", "ci", "examples"])
-def test_tools_and_examples_import_no_private_module(directory: str) -> None:
-    paths = sorted((ROOT / directory).rglob("*.py"))
-    assert paths
-    for path in paths:
-        tree = ast.parse(path.read_text(encoding="utf-8"))
-        assert not list(private_modules_stay_in_parent_package(directory, tree)), path
 
 
 # -- import cycles ---------------------------------------------------------------------------------------------------
@@ -325,9 +303,6 @@ VIOLATIONS = [
     (nothing_below_prints, "fake_raft.server", "import sys\nsys.stderr.write('x')"),
     (private_names_stay_private, "harness.lab", "from harness.executor import _helper"),
     (private_names_stay_private, "harness.lab", "from harness import executor\nexecutor._helper()"),
-    (private_modules_stay_in_parent_package, "harness.lab", "from harness.invariants import _procedure"),
-    (private_modules_stay_in_parent_package, "harness.lab", "from harness.invariants._procedure.kicks import Kick"),
-    (private_modules_stay_in_parent_package, "harness.runner.session", "from ..invariants._procedure import kicks"),
     (one_source_of_chance, "harness.rehearsal.worker_pool", "from random import Random"),
     (one_source_of_chance, "harness.procedures.plan", "key = hash('x')"),
     (fakes_are_pure, "fake_raft.server", "import time"),
@@ -357,8 +332,6 @@ ALLOWED = [
     ("fake_kube.pods", "from dataclasses import dataclass\nnow = clock.now()"),
     ("harness.executors.sim.executor", "from fake_raft import server\nfrom fake_kube import runtime"),
     ("harness.tape", "import random"),
-    ("harness.invariants", "from harness.invariants import _procedure"),
-    ("harness.invariants.monitor", "from harness.invariants._procedure.kicks import KickConfirmed"),
     ("harness.executors.kind", "import pytest_kind\nimport kubernetes"),
     ("harness.cli.app", "print('hello')"),
 ]

@@ -16,10 +16,10 @@ from harness.cli.commands.explain import find_meanings
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.invariants import CATALOGUE, Grade
 from harness.manual.topics import load_sections
-from harness.procedures.planning._order.model import ModelState
-from harness.procedures.planning.order_search import OrderSearch, find_best_order
+from harness.procedures.planning.order.model import ModelState
+from harness.procedures.planning.order.search import OrderSearch, find_best_order
 from harness.procedures.rules.base import NotEnforced
-from harness.procedures.safety_rules import RULES, Route
+from harness.procedures.rules.catalogue import RULES, Route
 from harness.runbooks.command_table import COMMAND_FORMS
 from tests.support import api_reference
 from tests.support.cli import ovnswap

@@ -9,14 +9,14 @@ import re
 import pytest
 
 from _ovnswap_pytest.plugin import MetricsRecorder
-from harness.cluster.ovs_restart.counting import SwitchRestarts
 from harness.cluster.runs.commands import CommandCall
+from harness.cluster.switches import SwitchRestarts
 from harness.executor import Reply, Timing
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.invariants.base import EndState
 from harness.invariants.run_context import RunContext
-from harness.operations.backup import SavedDatabase
+from harness.operations.backups.create import SavedDatabase
 from harness.operations.callbacks import Proposal
 from harness.pasted.merge import KnownCluster
 from harness.procedures import steps

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import inspect
 import re
 from collections import defaultdict
 from contextlib import closing
@@ -137,7 +138,7 @@ def test_api_reference_lists_exactly_top_level_names() -> None:
 
 @pytest.mark.parametrize("module", ["scenario", "strategies"])
 def test_api_reference_lists_every_public_function(module: str) -> None:
-    body = ast.parse((ROOT / "harness" / f"{module}.py").read_text(encoding="utf-8")).body
+    body = ast.parse(inspect.getsource(resolve(f"harness.{module}"))).body
     public = {node.name for node in body if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")}
     assert public - API[f"harness.{module}"] == set()
 

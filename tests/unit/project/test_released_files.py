@@ -12,8 +12,7 @@ import pytest
 
 from harness.cluster import DATABASES, health, run_record
 from harness.errors import ExitCode
-from harness.procedures.plan import load
-from harness.procedures.plan_file import to_json
+from harness.procedures.plan import load, to_json
 from harness.rehearsal import corpus, receipt
 from harness.runner import journal
 from tests.support.cli import ovnswap

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster.failure_templates import LOST_ROWS, NO_WRITES_PERIOD
+from harness.cluster.problems import LOST_ROWS, NO_WRITES_PERIOD
 from harness.cluster.spec import ClusterSpec
 from harness.invariants.base import Violation, ViolationKind
 from harness.procedures.mutations import make_step_keys
@@ -18,11 +18,12 @@ from harness.rehearsal import receipt, single_run
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls, comparable_size, idle_cluster_case
-from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.faults.catalogue import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal_text import VERDICT_NAMES, rehearsal_data, rehearsal_lines, verdict_line
+from harness.report.rehearsal.json_data import rehearsal_data
+from harness.report.rehearsal.text import VERDICT_NAMES, rehearsal_lines, verdict_line
 from tests.support import step_lookup
 from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.views import healthy

@@ -15,10 +15,10 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.exposure import FailureCost, measure_exposure, summarize_periods
-from harness.rehearsal.faults.context import MEMBER, OUT, FaultContext
-from harness.rehearsal.search.tolerance_log import Period
+from harness.rehearsal.faults.catalogue import MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report.rehearsal_parts.exposure_text import exposure_data, exposure_facts
+from harness.rehearsal.tolerance import Period
+from harness.report.rehearsal.exposure import exposure_data, exposure_facts
 from tests.support.cli import ovnswap
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")

@@ -12,7 +12,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.faults.catalogue import get_fault
-from harness.rehearsal.search import covering_array, fault_plans
+from harness.rehearsal.search import fault_plans
 from harness.rehearsal.search.single_faults import InjectionPoint, single_faults
 from harness.rehearsal.statistics import fault_step_combinations
 from harness.tape import ScheduleSource
@@ -26,12 +26,12 @@ FAULT_TYPES = [get_fault(name) for name in ("crash", "partition", "lost-answer",
 
 @pytest.mark.parametrize("sizes", [(2, 2), (3, 4, 5), (7, 3, 3, 2, 6), (1, 1, 9)])
 def test_pairwise_array_covers_every_value_pair_in_few_rows(sizes: tuple[int, ...]) -> None:
-    rows = list(covering_array.covering_rows(sizes))
+    rows = list(fault_plans.covering_rows(sizes))
     covered = {(a, row[a], c, row[c]) for row in rows for a, c in combinations(range(len(sizes)), 2)}
-    assert covered == set(covering_array.value_pairs(sizes))
+    assert covered == set(fault_plans.value_pairs(sizes))
     minimum_rows = sorted(sizes)[-1] * sorted(sizes)[-2]
     assert minimum_rows <= len(rows) <= 2 * minimum_rows
-    assert list(covering_array.covering_rows(sizes)) == rows
+    assert list(fault_plans.covering_rows(sizes)) == rows
 
 
 def test_pairwise_array_respects_constraint_and_covers_allowed_pairs() -> None:
@@ -40,14 +40,14 @@ def test_pairwise_array_respects_constraint_and_covers_allowed_pairs() -> None:
     def meets(a: int, b: int, c: int, d: int) -> bool:
         return (a, c) != (0, 1) or b <= d
 
-    rows = list(covering_array.covering_rows(sizes, meets))
+    rows = list(fault_plans.covering_rows(sizes, meets))
     assert all(row[0] <= row[1] for row in rows)
     covered = {(a, row[a], c, row[c]) for row in rows for a, c in combinations(range(3), 2)}
-    assert covered == set(covering_array.value_pairs(sizes, meets))
+    assert covered == set(fault_plans.value_pairs(sizes, meets))
 
 
 def test_pairwise_array_omits_pair_that_fits_no_valid_row() -> None:
-    rows = list(covering_array.covering_rows((2, 2, 1), lambda a, b, c, d: (c, b) != (2, 1)))
+    rows = list(fault_plans.covering_rows((2, 2, 1), lambda a, b, c, d: (c, b) != (2, 1)))
     assert rows == [(0, 0, 0)]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Versions
-from harness.cluster.event_tags import Event, EventKind
+from harness.cluster.runs.events import Event, EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run

@@ -8,7 +8,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.python_procedure import PythonProcedure
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case, PlannedFault

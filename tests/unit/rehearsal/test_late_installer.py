@@ -12,8 +12,8 @@ from harness.cluster.spec import ClusterSpec
 from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
-from harness.rehearsal._control_cases import list_steps
 from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.control_cases import list_steps
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.single_run import RunSummary
 from tests.support.messages import mentions

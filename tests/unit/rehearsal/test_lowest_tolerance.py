@@ -19,8 +19,7 @@ from harness.procedures.steps import RollNextPod, Step
 from harness.rehearsal import forked_runs, single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.exposure import measure_exposure
-from harness.rehearsal.faults.catalogue import get_fault
-from harness.rehearsal.faults.context import OUT
+from harness.rehearsal.faults.catalogue import OUT, get_fault
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search.fault_plans import covering_fault_pairs, order_in_rounds
 from harness.rehearsal.search.single_faults import InjectionPoint, find_injection_points, single_faults

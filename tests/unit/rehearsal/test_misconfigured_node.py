@@ -12,7 +12,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.faults.catalogue import MISCONFIGURATIONS
 from harness.rehearsal.verdict import Verdict
-from harness.runner import client_port_guard
+from harness.runner import guards
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 
@@ -37,7 +37,7 @@ def test_guarded_change_stops_and_finishes_after_ports_are_opened(verb, fault):
 
 
 def test_change_without_port_check_fails_although_rehearsal_heals_fault(monkeypatch):
-    monkeypatch.setattr(client_port_guard.ClientPortGuard, "check", lambda *_, **__: None)
+    monkeypatch.setattr(guards.ClientPortGuard, "check", lambda *_, **__: None)
     summary = run_case("replace", "blocked-client-ports")
     assert (summary.verdict, summary.ends) == (Verdict.STUCK, ("done",))
     assert mentions(summary.reasons[0], "L1", D, 6641, 6642)

@@ -12,7 +12,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import ClusterView, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.runs.symptom import CHANGE_PENDING, NO_LEADER, QUOTED_ERROR, UNRESPONSIVE, HealthProblem, Symptom
+from harness.cluster.problems import CHANGE_PENDING, NO_LEADER, QUOTED_ERROR, UNRESPONSIVE, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.procedures.request import PlanRequest
@@ -23,7 +23,7 @@ from harness.rehearsal.faults import partial_heal
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.search import shrink
 from harness.rehearsal.single_run import RehearsalRun, Verdict
-from harness.report.rehearsal_text import replay_command
+from harness.report.rehearsal.text import replay_command
 from harness.tape import Edit
 from tests.support import step_lookup
 from tests.support.messages import mentions

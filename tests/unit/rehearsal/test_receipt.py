@@ -22,7 +22,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
-from harness.report.rehearsal_text import replay_command
+from harness.report.rehearsal.text import replay_command
 from harness.tape import Edit
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import build_reasons, labeled, mentions, numbers_in

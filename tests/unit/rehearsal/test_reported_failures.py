@@ -9,13 +9,13 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_16_2
-from harness.cluster.event_tags import Event
+from harness.cluster.runs.events import Event
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import determinism, single_run, worker_pool
-from harness.rehearsal._confirmation import Confirmations
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.determinism import Confirmations
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally

@@ -13,7 +13,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Versions
-from harness.cluster.event_tags import EventKind
+from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest

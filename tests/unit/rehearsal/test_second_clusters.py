@@ -19,7 +19,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import Controls, idle_cluster_case
-from harness.rehearsal.faults.context import fault_context
+from harness.rehearsal.faults.catalogue import fault_context
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import violated_invariants

@@ -11,7 +11,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.runs.symptom import CHANGE_PENDING, QUOTED_ERROR, HealthProblem, Symptom
+from harness.cluster.problems import CHANGE_PENDING, QUOTED_ERROR, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.invariants import Violation
 from harness.rehearsal import single_run

@@ -17,7 +17,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import Controls
-from harness.rehearsal.faults.context import MEMBER, FaultContext, add_departure
+from harness.rehearsal.faults.catalogue import MEMBER, FaultContext, add_departure
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
 from tests.support import step_lookup

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
-from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
+from harness.cluster.problems import NO_LEADER, HealthProblem, Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.practice import is_tidiness_violation
 from harness.invariants import Violation

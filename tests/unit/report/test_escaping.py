@@ -23,8 +23,8 @@ from harness.export.commands import step_command_lines
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
 from harness.procedures import documented, guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan, Target, load
-from harness.procedures.remedies import diagnose
 from harness.procedures.steps import Backup, RunCommand, Step
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report import json_data

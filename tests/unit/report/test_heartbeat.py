@@ -5,7 +5,7 @@ from __future__ import annotations
 from queue import SimpleQueue
 
 from harness.procedures.steps import PauseRollout
-from harness.report import heartbeat
+from harness.report import run_live
 from harness.report.run_live import PlainReporter
 from harness.runner import Progress
 
@@ -17,7 +17,7 @@ def event(kind, text=""):
 
 
 def test_reporter_repeats_step_without_further_events(monkeypatch):
-    monkeypatch.setattr(heartbeat, "INTERVAL", 0.001)
+    monkeypatch.setattr(run_live, "HEARTBEAT_INTERVAL", 0.001)
     lines = SimpleQueue()
     with PlainReporter(lines.put) as reporter:
         reporter(event("waiting", "pod-1"))

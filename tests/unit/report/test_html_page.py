@@ -8,13 +8,20 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database
-from harness.cluster.event_tags import StepReference
-from harness.cluster.recording import Margin, MarkKind, ServerState, ServerTimeline, TimelineEvent
+from harness.cluster.runs.events import StepReference
 from harness.cluster.runs.explanation import Explanation
+from harness.cluster.runs.recording import Margin, MarkKind, ServerState, ServerTimeline, TimelineEvent
 from harness.report.page import DisplayedRecording, ReportRun, Table, render
-from harness.report.page.spacetime import draw_diagrams
-from harness.report.page.svg import TimeScale, element
-from harness.report.page.timeline import LABEL_COLUMN_WIDTH, WIDTH, chart_end, configuration_intervals, draw_timeline
+from harness.report.page.charts import (
+    LABEL_COLUMN_WIDTH,
+    WIDTH,
+    TimeScale,
+    chart_end,
+    configuration_intervals,
+    draw_diagrams,
+    draw_timeline,
+    element,
+)
 from harness.report.wording import format_violation
 from harness.util.durations import format_signed_clock
 from tests.support.html_page import A, B, Reader, page, recording

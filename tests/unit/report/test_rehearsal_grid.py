@@ -13,16 +13,15 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster.event_tags import Event
+from harness.cluster.runs.events import Event
 from harness.procedures.steps import RunCommand
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.page import render
-from harness.report.page.grid import Grid, GridCell
-from harness.report.rehearsal_parts.grid import build_grid
-from harness.report.rehearsal_parts.results import OUTCOME_NAMES
+from harness.report.page.document import Grid, GridCell
+from harness.report.rehearsal.page import OUTCOME_NAMES, build_grid
 from harness.util.durations import format_seconds
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader

@@ -10,7 +10,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal_live import RehearsalLive
+from harness.report.rehearsal.progress import RehearsalLive
 from tests.support.messages import build_reasons
 
 NODE = "kube-ovn-control-plane3"

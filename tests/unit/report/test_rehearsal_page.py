@@ -11,7 +11,7 @@ from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import Page, render
-from harness.report.rehearsal_parts.lab_origin import LabOrigin
+from harness.report.rehearsal.lab import LabOrigin
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, mentions
 from tests.support.rehearsal_page import CASE, FAULT_FREE, NB_ID, ORIGIN, RUNS, SB_ID, SPEC, build_page, faulty_run

@@ -14,7 +14,7 @@ from harness.procedures.request import PlanRequest
 from harness.rehearsal import campaign, single_run
 from harness.rehearsal.case import Case
 from harness.rehearsal.estimate import Estimate
-from harness.report.rehearsal_text import replay_command
+from harness.report.rehearsal.text import replay_command
 from tests.support.cli import OLD_NODE, ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import labeled, mentions

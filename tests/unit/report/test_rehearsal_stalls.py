@@ -13,18 +13,19 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.client_history import History, Write
-from harness.cluster.event_tags import Event, EventKind
-from harness.cluster.runs.pod_stops import PodStop, StopReason
+from harness.cluster.runs.events import Event, EventKind
+from harness.cluster.runs.lab_state import PodStop, StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
 from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.replay import add_impact_events
 from harness.rehearsal.single_run import RunSummary, Verdict, _is_longest_stall_lasting
-from harness.rehearsal.worst_stalls import Stall
+from harness.rehearsal.statistics import Stall
 from harness.report.page import render
-from harness.report.rehearsal_parts.stalls import ENDED_BY_RERUN, describe_exempt_runs, format_run_stalls
-from harness.report.rehearsal_text import describe_gaps, rehearsal_data, rehearsal_lines
+from harness.report.rehearsal.json_data import rehearsal_data
+from harness.report.rehearsal.stalls import ENDED_BY_RERUN, describe_exempt_runs, format_run_stalls
+from harness.report.rehearsal.text import describe_gaps, rehearsal_lines
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
 from tests.support.messages import build_reasons, labeled, mentions

@@ -10,7 +10,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
-from harness.report.rehearsal_text import attributed_failure_lines, estimate_lines, fault_table, group_by_fault_type
+from harness.report.rehearsal.text import attributed_failure_lines, estimate_lines, fault_table, group_by_fault_type
 from harness.util.durations import format_rough_duration
 from tests.support.messages import build_reasons
 

@@ -15,7 +15,7 @@ import pytest
 from rich.console import Console
 
 from harness.cluster import DATABASES, ClusterView, Database, NodeFiles
-from harness.cluster.runs.symptom import NO_LEADER, HealthProblem, Symptom
+from harness.cluster.problems import NO_LEADER, HealthProblem, Symptom
 from harness.errors import BadInput, ExitCode, Refused
 from harness.export.commands import step_command_lines, step_commands
 from harness.export.markdown import render_runbook
@@ -24,22 +24,21 @@ from harness.export.script import render_script
 from harness.invariants import Violation
 from harness.operations.stop_control import RunControl, StopConditions
 from harness.procedures import documented, guarded
-from harness.procedures.plan import Plan
-from harness.procedures.planning.fingerprint import ClusterFingerprint
+from harness.procedures.plan import ClusterFingerprint, Plan
 from harness.procedures.safe_points import find_complete_steps
 from harness.procedures.steps import ClearFiles, Kick, ListPods, Remove, ShowStatus, Step, Unlabel
 from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.procedures.steps.command_lines import set_aside
 from harness.procedures.steps.manual import KickSilent
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, estimate_durations
-from harness.report import terminal, text
+from harness.report import layout, status_text, terminal
+from harness.report.layout import wrap_command, wrap_if_prose
 from harness.report.plan_text import assign_phases, format_tolerance, plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines
 from harness.report.status import build_status_report
-from harness.report.text import headline
+from harness.report.status_text import headline
 from harness.report.wording import format_margins
-from harness.report.wrapping import wrap_command, wrap_if_prose
 from harness.runbooks.reader import read_saved_plan
 from harness.runner import Progress
 from harness.runner.end_check import EndCheckResult
@@ -368,19 +367,19 @@ def test_kick_phase_comes_before_prepare_phase_for_dead_node() -> None:
 
 def test_status_limits_number_of_non_member_nodes() -> None:
     status = build_status_report(healthy(3, 500).view())
-    shown = [row[0] for row in text.node_rows(status)]
+    shown = [row[0] for row in status_text.node_rows(status)]
     assert {A, B, C} < set(shown)
-    assert len(shown) == 3 + text.MAX_UNINVOLVED_NODES
-    assert mentions("\n".join(text.status_lines(status)), 480, "-o json")
-    assert mentions(render_text(terminal.colorize_status(text.status_lines(status)), 200), 480)
+    assert len(shown) == 3 + status_text.MAX_UNINVOLVED_NODES
+    assert mentions("\n".join(status_text.status_lines(status)), 480, "-o json")
+    assert mentions(render_text(terminal.colorize_status(status_text.status_lines(status)), 200), 480)
 
 
 @pytest.mark.parametrize("width", [40, 100])
 def test_finding_commands_are_not_wrapped_at_any_width(width: int) -> None:
     status = build_status_report(healthy(3).crash(C).view())
-    todo = re.findall(r"kubectl [^()\n]+", "\n".join(text.status_lines(status, wide=True)))
+    todo = re.findall(r"kubectl [^()\n]+", "\n".join(status_text.status_lines(status, wide=True)))
     assert len(todo) > 1
-    shown = render_text(terminal.colorize_status(text.status_lines(status, wide=True)), width).splitlines()
+    shown = render_text(terminal.colorize_status(status_text.status_lines(status, wide=True)), width).splitlines()
     for command in todo:
         assert any(command in line for line in shown), command
 
@@ -388,7 +387,7 @@ def test_finding_commands_are_not_wrapped_at_any_width(width: int) -> None:
 @pytest.mark.parametrize("width", [40, 100, 200])
 def test_node_names_are_not_truncated_at_any_width(width: int) -> None:
     view = healthy(3, 1).view()
-    shown = render_text(terminal.colorize_status(text.status_lines(build_status_report(view))), width)
+    shown = render_text(terminal.colorize_status(status_text.status_lines(build_status_report(view))), width)
     assert "…" not in shown
     for node in view.nodes:
         assert f"{node.name} " in shown
@@ -400,13 +399,13 @@ def test_status_prints_brackets_literally() -> None:
     view = healthy(3).view()
     node = replace(view.nodes[0], name="[bold]x[/bold]")
     status = build_status_report(replace(view, nodes=(node, *view.nodes[1:])))
-    assert "[bold]x[/bold]" in render_text(terminal.colorize_status(text.status_lines(status)), 200)
+    assert "[bold]x[/bold]" in render_text(terminal.colorize_status(status_text.status_lines(status)), 200)
 
 
 def test_status_fits_80_columns_except_for_commands() -> None:
     for cluster in (healthy(3, 1), healthy(3).kill(B).kill(C), healthy(3).ghost(Database.NB, B), healthy(3).crash(C)):
         status = build_status_report(cluster.view())
-        lines = [wrapped for line in text.status_lines(status) for wrapped in wrap_if_prose(line)]
+        lines = [wrapped for line in status_text.status_lines(status) for wrapped in wrap_if_prose(line)]
         assert [line for line in lines if len(line) > 80 and not re.match(r"  |next: |or:   |more: ", line)] == []
         for check in status.findings[:1]:
             assert set(check.commands) <= {re.sub(r"^  (\d\. )?", "", line) for line in lines}
@@ -414,7 +413,7 @@ def test_status_fits_80_columns_except_for_commands() -> None:
 
 def test_status_explains_ovn_db_ips_column_only_if_it_is_shown() -> None:
     def has_legend(cluster: Cluster) -> bool:
-        lines = text.table_lines(build_status_report(cluster.view()))
+        lines = status_text.table_lines(build_status_report(cluster.view()))
         return any(line.startswith("OVN_DB_IPS:") and "ovs-ovn/kube-ovn-controller" in line for line in lines)
 
     assert has_legend(healthy(3, 1).set_env("kube-ovn-controller", "OVN_DB_IPS", "172.18.0.3,172.18.0.4"))
@@ -424,7 +423,9 @@ def test_status_explains_ovn_db_ips_column_only_if_it_is_shown() -> None:
 def test_status_omits_columns_without_anomalies() -> None:
     def head(cluster: Cluster, **how: bool) -> list[str]:
         return next(
-            line for line in text.table_lines(build_status_report(cluster.view()), **how) if line.startswith("NODE")
+            line
+            for line in status_text.table_lines(build_status_report(cluster.view()), **how)
+            if line.startswith("NODE")
         ).split()
 
     assert head(healthy(3, 1)) == ["NODE", "IP", "NB", "SB"]
@@ -434,12 +435,12 @@ def test_status_omits_columns_without_anomalies() -> None:
 
 
 def test_align_columns_pads_to_widest_cell() -> None:
-    assert text.align_columns([("a", "b"), ("long", "c")]) == ["a     b", "long  c"]
+    assert layout.align_columns([("a", "b"), ("long", "c")]) == ["a     b", "long  c"]
 
 
 def test_status_counts_running_members_as_alive_without_leader() -> None:
     cluster = healthy(3).leaderless(Database.NB)
-    (row, _) = text.database_rows(build_status_report(cluster.view()))
+    (row, _) = status_text.database_rows(build_status_report(cluster.view()))
     assert row[3:8] == ("none", "3", "3", "2", "NO LEADER")
 
 
@@ -448,7 +449,7 @@ def test_status_counts_running_members_as_alive_without_leader() -> None:
 
 def row_of(cluster: Cluster, name: str) -> tuple[str, ...]:
     status = build_status_report(cluster.view())
-    return next(row for row in text.node_rows(status) if row[0] == name)
+    return next(row for row in status_text.node_rows(status) if row[0] == name)
 
 
 def test_status_capitalizes_values_that_disagree_with_raft() -> None:
@@ -464,19 +465,19 @@ def test_status_capitalizes_values_that_disagree_with_raft() -> None:
 
 def test_status_shows_quorum_loss() -> None:
     status = build_status_report(healthy(3).kill(B).kill(C).view())
-    assert text.database_rows(status)[0][3:8] == ("none", "3", "1", "2", "NO QUORUM")
+    assert status_text.database_rows(status)[0][3:8] == ("none", "3", "1", "2", "NO QUORUM")
     assert not status.is_safe_to_change
 
 
 def test_status_shows_both_cluster_ids_after_split_brain() -> None:
     split = healthy(3).tell(Database.NB, C, cluster_id="beef0000-0000-4000-8000-000000000000")
-    assert text.database_rows(build_status_report(split.view()))[0][1] == "32ca+beef"
+    assert status_text.database_rows(build_status_report(split.view()))[0][1] == "32ca+beef"
 
 
 def test_status_shows_server_without_node() -> None:
     view = healthy(3).view()
     status = build_status_report(replace(view, nodes=view.nodes[:2]))
-    assert text.node_rows(status)[-1][:2] == ("?", "172.18.0.5")
+    assert status_text.node_rows(status)[-1][:2] == ("?", "172.18.0.5")
 
 
 def test_status_shows_stale_member_next_to_running_server() -> None:
@@ -487,7 +488,7 @@ def test_status_warns_about_files_on_non_member_node() -> None:
     view = healthy(3, 1).view()
     left = NodeFiles(D, ("ovnnb_db.db", "ovnsb_db.hdr"))
     status = build_status_report(view, {D: left, A: NodeFiles(A, ("ovnnb_db.db", "ovnsb_db.db"))})
-    assert [row[8] for row in text.node_rows(status)] == ["nb,sb", "?", "?", "nb,sb.hdr"]
+    assert [row[8] for row in status_text.node_rows(status)] == ["nb,sb", "?", "?", "nb,sb.hdr"]
     (finding,) = status.findings
     assert finding.verdict == "warn"
     assert mentions(finding.seen, "ovnnb_db.db", "ovnsb_db.hdr", D)

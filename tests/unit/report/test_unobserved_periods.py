@@ -10,9 +10,9 @@ import pytest
 from harness.cluster import Database
 from harness.cluster.client_history import Write
 from harness.procedures import guarded
-from harness.rehearsal.comparison.agreement import Aspect, find_disagreements
+from harness.rehearsal.comparison import Aspect, find_disagreements
 from harness.rehearsal.single_run import RunSummary, Verdict
-from harness.report.rehearsal_parts.comparison import _format_cells
+from harness.report.rehearsal.comparison import _format_cells
 from harness.report.run_outcome import RunOutcome, client_lines, outcome_data, outcome_lines
 from harness.runner.write_probe import ProbeHistory
 from tests.support.messages import numbers_in

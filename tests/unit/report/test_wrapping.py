@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from harness.cli.app import COMMANDS
-from harness.report.wrapping import wrap_text
+from harness.report.layout import wrap_text
 
 
 @pytest.mark.parametrize("name", [*COMMANDS, "--debug"])

@@ -17,13 +17,13 @@ from harness.cluster.spec import ClusterSpec
 from harness.invariants.liveness import MAX_STALL_SECONDS, Terminates
 from harness.manual.topics import load_details
 from harness.procedures import steps
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.planning import lookup
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
 from harness.runner.explain import remedies
-from harness.runner.explain.stalls import find_longest_stall
+from harness.runner.explain.trace import find_longest_stall
 from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 

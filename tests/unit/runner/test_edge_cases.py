@@ -14,6 +14,7 @@ from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Inconclusive, Interrupted, Refused, StepFailed, StoppedSafe
 from harness.executor import Capability, Reply
 from harness.invariants import Monitor, RunContext
+from harness.operations.journals import AuditTrail
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import command_lines
@@ -22,7 +23,6 @@ from harness.procedures.steps.projection import explain_swappable
 from harness.procedures.steps.repair import find_allowed_leaders
 from harness.procedures.steps.restore import _require_same_schema
 from harness.runner import Progress, run
-from harness.runner.audit import AuditTrail
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, check_files, end_state

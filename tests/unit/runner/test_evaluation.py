@@ -14,7 +14,7 @@ from harness.cluster.names import CONTROLLER
 from harness.cluster.sizes import DatabaseSizes
 from harness.errors import BadInput
 from harness.invariants import EndState, violations
-from harness.invariants.workloads import WorkloadsServe
+from harness.invariants.liveness import WorkloadsServe
 from harness.operations.custom.start_checks import add_start_checks
 from harness.procedures import documented, guarded
 from harness.procedures.request import PlanRequest, build_plan

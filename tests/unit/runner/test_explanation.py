@@ -15,18 +15,17 @@ from ci.pinned import V1_16_2
 from harness import Plan, executors, scenario
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
-from harness.cluster.runs.pod_stops import StopReason
+from harness.cluster.runs.lab_state import StopReason
 from harness.cluster.spec import ClusterSpec
 from harness.errors import Refused, StepFailed
 from harness.procedures import guarded, steps
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.planning import lookup
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.report.rehearsal_text import event_log_lines
-from harness.report.scenario_runs import RunConditions, RunLog, RunMetrics, collect
-from harness.report.scenario_summary import FAULT_LEGEND, format_summary
+from harness.report.pytest_summary import FAULT_LEGEND, RunConditions, RunLog, RunMetrics, collect, format_summary
+from harness.report.rehearsal.text import event_log_lines
 from harness.runner.explain.failure import FailureExplainer
 from tests.support.cli import ovnswap
 from tests.support.generated.explanations import run_edited

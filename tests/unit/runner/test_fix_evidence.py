@@ -12,8 +12,8 @@ from harness import ClusterSpec, Fault, FaultKind, OvnswapError, Plan, create_cl
 from harness.cluster import CENTRAL, DATABASES
 from harness.invariants.actions import OPERATOR
 from harness.procedures import guarded, steps
+from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.planning import lookup
-from harness.procedures.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault

@@ -14,7 +14,7 @@ from harness.cluster.faults import Fault, FaultKind, FaultPlan, TimedFault
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.invariants import CATALOGUE, Monitor, RunContext
-from harness.invariants._procedure.quorum import WorstMargin
+from harness.invariants.procedure.quorum import WorstMargin
 from harness.procedures import documented, guarded, steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
@@ -22,7 +22,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer
-from harness.scenario import waits
+from harness.scenario import session as scenario_session
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import healthy
 
@@ -103,7 +103,7 @@ def test_quorum_is_lost_when_no_server_is_left_to_respond():
 def test_later_observer_does_not_receive_earlier_outage(sim):
     observe(sim)
     sim.inject(Fault(FaultKind.CRASH, (B, C)))
-    waits.wait_until_healthy(sim)
+    scenario_session.wait_until_healthy(sim)
     observer, margin = observe(sim)
     observer.catch_up()
     assert list_margins(margin) == [1]

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from fake_raft.messages import AppendReply, AppendRequest, Entry, VoteRequest
 from harness.cluster import Database
-from harness.cluster.recording import MarkKind, RecordedMessage
+from harness.cluster.runs.recording import MarkKind, RecordedMessage
 from harness.executors.sim.message_trace import describe_message
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run

@@ -14,14 +14,14 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.preflight import REFUSED, Check
-from harness.cluster.recording import MarkKind, RecordedMessage
+from harness.cluster.runs.recording import MarkKind, RecordedMessage
 from harness.errors import Interrupted, Refused, StepFailed, WaitTimeout
 from harness.executor import Capability, Reply
 from harness.invariants import Monitor, RunContext
+from harness.operations.journals import AuditTrail
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
 from harness.runner import Progress, RunResult, StepOutcome, run, write_probe
-from harness.runner.audit import AuditTrail
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, end_state, last_copies

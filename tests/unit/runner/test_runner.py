@@ -15,8 +15,8 @@ from harness.cluster import ClusterView, Database
 from harness.cluster.preflight import Check
 from harness.errors import ExitCode, Inconclusive, Interrupted, Refused, StepFailed
 from harness.executor import Executor, Reply
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
-from harness.procedures.remedies import diagnose
 from harness.procedures.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
 from harness.runner import MAX_ATTEMPTS, PRECONDITION_TIMEOUT, Pace, Progress, Runner, run
 from harness.runner.journal import FileJournal

@@ -15,7 +15,7 @@ from ci.pinned import V1_16_2
 from harness import ClusterSpec, Fault, FaultKind, Plan, Tape, run, scenario
 from harness.cluster import ClusterView
 from harness.cluster.kube_objects import parse_pod
-from harness.cluster.ovs_restart.counting import RestartCounter, SwitchRestarts
+from harness.cluster.switches import RestartCounter, SwitchRestarts
 from harness.executors.kube import list_cache
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.export.plan_json import plan_data

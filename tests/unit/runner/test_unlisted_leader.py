@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import ClusterView, Database, Versions
-from harness.cluster.event_tags import EventKind
+from harness.cluster.runs.events import EventKind
 from harness.cluster.spec import ClusterSpec
 from harness.errors import StepFailed
 from harness.procedures.request import PlanRequest

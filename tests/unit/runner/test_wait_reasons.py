@@ -13,7 +13,7 @@ from rich.console import Console
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import ClusterView, Database, health
 from harness.cluster.faults import Fault, FaultKind
-from harness.cluster.runs.symptom import Symptom
+from harness.cluster.problems import Symptom
 from harness.cluster.spec import ClusterSpec
 from harness.executor import Executor
 from harness.executors.sim.executor import SimulatedExecutor

@@ -10,11 +10,11 @@ import pytest
 
 from harness.errors import BadInput, ExitCode
 from harness.executors.sim import database_files
-from harness.gate.controllers.manifests import load_manifests
+from harness.gate.controllers.controller import load_manifests
 from harness.project.procedure_modules import parse_module
 from harness.rehearsal import corpus
 from harness.runner import journal
-from harness.util.bounded_read import read_bounded, read_tail
+from harness.util.files import read_bounded, read_tail
 from tests.support.cli import ovnswap
 
 

@@ -6,21 +6,18 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health
-from harness.cluster.logs.acceptance import RECENT_ERROR, Acceptance, is_specific
-from harness.cluster.logs.certificates import CHAIN_COMMAND, DATE_COMMAND, MIN_VALID_SECONDS
-from harness.cluster.logs.evidence import RECENT_SECONDS, ChainCheck, Evidence
-from harness.cluster.logs.lines import CERTIFICATE_EXPIRED, Subject, without_header
-from harness.cluster.logs.severity import Severity
-from harness.cluster.preflight import WARN, Cause, Check, OutputRequest, Quote
-from harness.cluster.tls import is_tls_enabled
+from harness.cluster.evidence import RECENT_SECONDS, ChainCheck, Evidence
+from harness.cluster.log_lines import CERTIFICATE_EXPIRED, Severity, Subject, without_header
+from harness.cluster.preflight import RECENT_ERROR, WARN, Acceptance, Cause, Check, OutputRequest, Quote, is_specific
+from harness.cluster.tls import CHAIN_COMMAND, DATE_COMMAND, MIN_VALID_SECONDS, is_tls_enabled
 from harness.procedures.diagnosis import advice_commands
-from harness.procedures.diagnosis._log_context import rate_evidence
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.failing_pods import (
     MAX_QUOTED_LINES,
     evidence_of,
     find_failing_pods,
     quote,
+    rate_evidence,
 )
 from harness.util.durations import format_milliseconds
 from harness.util.phrases import count_noun

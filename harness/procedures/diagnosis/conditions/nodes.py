@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Fact, Node, health, placement
+from harness.cluster.failed_queries import find_unqueried_voters
 from harness.cluster.preflight import Check
-from harness.cluster.unqueried import find_unqueried_voters
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.kubelet_advice import advise_kubelet_restart
+from harness.procedures.diagnosis.conditions.access import advise_kubelet_restart
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
     configured_servers,

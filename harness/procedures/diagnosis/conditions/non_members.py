@@ -21,8 +21,7 @@ from harness.cluster.database_copy import (
 from harness.cluster.preflight import Advice, Check, CopyRecovery, FileComparison, UnreadCopies
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice.remedy import Remedy, request_output
-from harness.procedures.diagnosis import advice_commands, stray_servers, unread_copies
-from harness.procedures.diagnosis._joiner_status import request_joiner_status
+from harness.procedures.diagnosis import advice_commands, stray_servers, unread_files
 from harness.procedures.diagnosis.base import Files, Observation, condition
 from harness.procedures.diagnosis.servers import configured_servers, pods_are_listed, report_host
 from harness.procedures.diagnosis.stray_servers import (
@@ -31,8 +30,9 @@ from harness.procedures.diagnosis.stray_servers import (
     find_joining_servers,
     is_partitioned,
     is_stuck,
+    request_joiner_status,
 )
-from harness.procedures.recover_errors import format_node_script
+from harness.procedures.recovery.missing_copies import format_node_script
 from harness.procedures.steps.command_lines import query_all_statuses
 from harness.util.phrases import count_noun, join_names
 from harness.util.quoting import word
@@ -295,7 +295,7 @@ def _advise_on_running_holders(
     view: ClusterView, files: Files, reachable: list[str], commands: tuple[str, ...]
 ) -> Remedy:
     """Return the advice to read the files on ``reachable``, or to give them up. ``commands`` print cluster IDs."""
-    options = " ".join(unread_copies.give_up_copy(name).option for name in reachable)
+    options = " ".join(unread_files.give_up_copy(name).option for name in reachable)
     give_up = f"; or, to give up the data on {join_names(reachable)}, add {options} to your command"
     uninspected = [name for name in reachable if name not in files or not files[name].is_inspected]
     if view.from_input and uninspected:

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.database_copy import all_copies
-from harness.cluster.file_problem import FileState
+from harness.cluster.evidence import FailureCause, StartFailure
+from harness.cluster.file_states import FileState
 from harness.cluster.preflight import Cause, Check
-from harness.cluster.start_failure import FailureCause, StartFailure
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -22,7 +22,7 @@ class OutageCause(NamedTuple):
     """The cause of an outage, with the suggested fix and the evidence.
 
     ``description`` is a clause that states the cause, or "" if it is unknown. If ``remedy`` has no text,
-    :mod:`harness.procedures.remedies` later searches for a plan that fixes the outage.
+    :mod:`harness.procedures.advice.search` later searches for a plan that fixes the outage.
     """
 
     description: str = ""

@@ -10,8 +10,8 @@ from harness.cluster.preflight import WARN, Check, UnresponsivePod
 from harness.cluster.saved_fields import has_temporary_min_ready
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis import advice_commands, plan_checks
-from harness.procedures.diagnosis._release_warnings import find_release_warnings
 from harness.procedures.diagnosis.base import Condition, Files, Observation, condition
+from harness.procedures.diagnosis.releases import find_release_warnings
 from harness.procedures.diagnosis.servers import (
     ConfiguredServer,
     configured_servers,
@@ -32,7 +32,7 @@ def refusals_with_id(checks: Iterable[Check], name: str) -> list[Check]:
 def _failed_without_advice(checks: Iterable[Check]) -> Iterator[Check]:
     """Return the ``checks`` that are not ok, without their suggested fixes.
 
-    :mod:`harness.procedures.remedies` then searches for a fix that is valid for the whole cluster.
+    :mod:`harness.procedures.advice.search` then searches for a fix that is valid for the whole cluster.
     """
     return (check.with_fix("") for check in checks if check.verdict != preflight.OK)
 

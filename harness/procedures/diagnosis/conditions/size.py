@@ -6,9 +6,15 @@ import json
 import math
 from collections.abc import Iterator
 
-from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, chart_values, health, northd_probe, saved_fields
-from harness.cluster.costs import cluster_costs, peak_memory_mib
-from harness.cluster.election_timer import expected_pause, next_timer_ms, saved_timer_ms, suggested_timer_ms
+from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health, installers, northd, saved_fields
+from harness.cluster.costs import (
+    cluster_costs,
+    expected_pause,
+    next_timer_ms,
+    peak_memory_mib,
+    saved_timer_ms,
+    suggested_timer_ms,
+)
 from harness.cluster.preflight import Check
 from harness.cluster.sizes import MIB, database_sizes
 from harness.procedures.diagnosis import advice_commands
@@ -84,7 +90,7 @@ def detect_low_memory_limit(view: ClusterView, files: Files) -> Iterator[Check]:
     can_restart = _can_restart_pods(view)
     if not can_restart:
         todo += ", so wait until the cluster has at least three members and all are healthy"
-    helm_advice = chart_values.describe_setting(chart_values.MEMORY_LIMIT, target)
+    helm_advice = installers.describe_setting(installers.MEMORY_LIMIT_VALUE, target)
     yield Observation(
         f"with {sizes}, {CENTRAL} is expected to need {peak_mib} MiB of memory, but its limit is {limit // MIB} MiB",
         "the kernel may kill the leader while a restarted pod downloads the databases",
@@ -117,7 +123,7 @@ def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check
     sizes, leader = database_sizes(view), view.leader(Database.NB)
     if sizes is None or leader is None or view.northd_probe_ms == 0:
         return
-    interval_ms = max(view.northd_probe_ms or northd_probe.DEFAULT_INTERVAL_MS, MIN_PROBE_MS)
+    interval_ms = max(view.northd_probe_ms or northd.DEFAULT_PROBE_INTERVAL_MS, MIN_PROBE_MS)
     database = max(DATABASES, key=sizes.of)
     seconds = cluster_costs(view).download * sizes.of(database)
     # A client sends a probe after one interval, and disconnects after another (lib/reconnect.c).
@@ -125,8 +131,8 @@ def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check
         return
     target_ms = max(SUGGESTED_PROBE_MS, round(seconds) * 2000)
     basis = " if its probe interval has the default value" if view.northd_probe_ms is None else ""
-    command = f"ovn-nbctl --no-leader-only set {northd_probe.OPTION}={target_ms}"
-    helm_advice = chart_values.describe_setting(chart_values.NORTHD_PROBE_INTERVAL, target_ms)
+    command = f"ovn-nbctl --no-leader-only set {northd.PROBE_INTERVAL_OPTION}={target_ms}"
+    helm_advice = installers.describe_setting(installers.NORTHD_PROBE_INTERVAL_VALUE, target_ms)
     yield Observation(
         f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to need {seconds:.1f} s to "
         f"reply to a new ovn-northd, which disconnects after {2 * interval_ms / 1000:g} s{basis}",

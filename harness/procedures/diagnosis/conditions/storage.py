@@ -1,4 +1,7 @@
-"""Conditions for damaged storage, failing disks, leftover files, and files replaced by kube-ovn-monitor."""
+"""Conditions for damaged storage, full or failing disks, leftover or replaced files, and an nb that lost its ports.
+
+The conditions for free space belong to the safety rule DISK-SPACE.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +11,18 @@ from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, Report, health
 from harness.cluster.database_copy import is_foreign, reason_to_keep_files
-from harness.cluster.file_check import get_file_damage
-from harness.cluster.file_cluster_id import has_other_cluster_id
-from harness.cluster.file_problem import FileState
-from harness.cluster.preflight import Check
-from harness.cluster.symptoms import SymptomKind
+from harness.cluster.evidence import SymptomKind
+from harness.cluster.file_checks import get_file_damage, has_other_cluster_id
+from harness.cluster.file_states import FileState
+from harness.cluster.preflight import LOW_DISK_SPACE, REFUSED, WARN, Check
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.advice_forecast import describe_pod_restart
 from harness.procedures.diagnosis.base import Files, Observation, condition
-from harness.procedures.diagnosis.conditions.stale_input import MAX_EVIDENCE_LINES
+from harness.procedures.diagnosis.conditions.pasted_input import MAX_EVIDENCE_LINES
 from harness.procedures.diagnosis.servers import DOWN_AFTER_MS, configured_servers, describe_last_contact, report_host
 from harness.procedures.diagnosis.unread_files import UNREAD_FILE, check_readable
-from harness.procedures.recover_errors import format_file_collection
+from harness.procedures.recovery.missing_copies import format_file_collection
+from harness.procedures.rules import disk_space
 from harness.procedures.steps import ScaleMonitor, command_lines
 from harness.procedures.steps.clients import may_have_monitor
 from harness.util.phrases import count_noun
@@ -290,3 +293,67 @@ def _advise_on_leftover_files(view: ClusterView, node: str, files: NodeFiles) ->
     commands = [command for database in present for command in advice_commands.set_files_aside(view, database, node)]
     todo = f"move them aside before {node} runs ovn-central again (a plan to add the node does this for you)"
     return todo, tuple(dict.fromkeys(commands))
+
+
+@condition(LOW_DISK_SPACE)
+def detect_low_space(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report each member with too little disk space. The finding does not block the removal of that member."""
+    # The remaining steps of a change may be safe, such as the second kick. The guards stop those that are not.
+    verdict = WARN if _is_change_incomplete(view) else REFUSED
+    members = health.all_member_hosts(view)
+    for node in view.nodes:
+        if node.address in members and (problem := disk_space.check_node(view, node.name)):
+            evidence = tuple(
+                f"df on {node.name}: {report.free_bytes} bytes available for {report.database}"
+                for report in view.reports
+                if report.node == node.name and report.free_bytes is not None
+            )
+            check = Observation(problem.seen, problem.why, problem.todo, evidence=evidence, hosts=(node.address,))
+            yield replace(check, verdict=verdict)
+
+
+def _is_change_incomplete(view: ClusterView) -> bool:
+    central = view.workload(CENTRAL)
+    if view.has_final_steps or view.unfinished_run is not None or (central is not None and central.paused):
+        return True
+    return any(set(health.member_hosts(view, database)) != set(view.node_ips) for database in DATABASES)
+
+
+@condition("disk-space-not-checked", blocks_plans=False)
+def detect_unchecked_space(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn if df has failed in a member's pod."""
+    if nodes := dict.fromkeys(report.node for report in view.reports if report.has_df_failed):
+        yield Observation(
+            f"failed to check the free disk space on {', '.join(nodes)}",
+            "a member with a full disk looks healthy until the next write",
+            f"run df on {view.directory} on each such node",
+            evidence=tuple(f"df on {node}: no result" for node in nodes),
+        )
+
+
+@condition("empty-nb")
+def detect_empty_nb(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Report that nb has no ports, although Kubernetes shows allocated interfaces."""
+    for symptom in view.symptoms:
+        if symptom.kind is SymptomKind.EMPTY_NB:
+            yield Observation(
+                f"nb is empty: {symptom.line}",
+                "the members have probably lost their files and started a new database, so pods have no network",
+                "keep the files of former members; to get the data back: ovnswap plan recover --copy NODE, or "
+                "ovnswap plan restore FILE. If no copy exists, restart kube-ovn-controller, which rebuilds most rows",
+                evidence=(f"{symptom.place}: no logical switch has a port",),
+                databases=(Database.NB.value,),
+            )
+
+
+@condition("ports-not-checked", blocks_plans=False)
+def detect_unread_ports(view: ClusterView, files: Files) -> Iterator[Check]:
+    """Warn that the query for an empty nb failed."""
+    for symptom in view.symptoms:
+        if symptom.kind is SymptomKind.UNREAD_PORTS:
+            yield Observation(
+                f"ports NOT CHECKED: {symptom.line}",
+                "an empty nb would not be detected",
+                "run the command again, or run ovnswap verify",
+                evidence=(f"{symptom.place}: {symptom.line}",),
+            )

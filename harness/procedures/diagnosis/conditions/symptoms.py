@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
-from harness.cluster.file_check import get_file_damage
-from harness.cluster.missing_files import NOT_LISTED
+from harness.cluster.evidence import Symptom, SymptomKind
+from harness.cluster.file_checks import NOT_LISTED, get_file_damage
 from harness.cluster.preflight import REFUSED, Check, OutputRequest
-from harness.cluster.symptoms import Symptom, SymptomKind
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.base import Files, Observation, condition

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, health, rollout_order
-from harness.cluster.runs.symptom import HealthProblem
+from harness.cluster.problems import HealthProblem
 from harness.emulator.clock import Over
 from harness.errors import BadInput, StepFailed, WaitTimeout
 from harness.executors.sim.executor import SimulatedExecutor

@@ -1,28 +1,33 @@
-"""The shell in which an export runs. Its changes and waits pass through the rehearsal's session."""
+"""The shell in which an export runs. Its changes and waits pass through the rehearsal's session.
+
+Each command that changes the cluster is described as an executor call, so that properties and faults apply to it.
+"""
 
 from __future__ import annotations
 
 import json
 import posixpath
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
-from harness.cluster import Database, run_record
-from harness.cluster.backup_file import INSTALLATION_ID_OPTION
+from harness.cluster import DATABASES, ClusterView, Database, run_record
+from harness.cluster.backups.backup_file import INSTALLATION_ID_OPTION
 from harness.emulator.change_log import ChangeLog
 from harness.emulator.clock import ScriptClock
 from harness.emulator.kubectl import format_objects
-from harness.emulator.nodes.ovn_tools import build_backup
+from harness.emulator.nodes.database_files import build_backup
 from harness.emulator.operator_shell import OperatorShell, run_to_completion
 from harness.errors import Inconclusive, StepFailed
-from harness.executor import Reply
+from harness.executor import Executor, Reply
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.export.commands import NODE_LABEL_TEMPLATE
-from harness.runbooks.execution.exports import changes
+from harness.runner.executor_wrapper import ExecutorCall, ExecutorWrapper
 from harness.runner.session import ObservedExecutor
-from harness.shell.cmdline.kubectl_options import parse_kubectl_arguments
+from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.errors import Unknown
 from harness.shell.interpreter import WORK_BUDGET, Input, ProgramCall, ShellProgram, Streams
 from harness.shell.shell_builtins import true
@@ -35,6 +40,10 @@ _CONFIRMATION = b"go\n"
 _INSTALLATION_ID = "02:5a:00"
 """The ID that the simulated database and its backup report, because an operator compares them before a restore."""
 _CHANGING_PROGRAMS = ("ovn-appctl", "ovs-appctl", "ovsdb-client", "mv", "rm")
+
+Change = tuple[str, tuple[object, ...]]
+"""The name of the executor method that has the same effect as a command, and its arguments."""
+_KINDS = {"deploy": "Deployment", "deployment": "Deployment", "ds": "DaemonSet", "daemonset": "DaemonSet"}
 
 
 class _SessionClock(ScriptClock):
@@ -129,17 +138,15 @@ class ExportShell(OperatorShell):
             return call.write_lines([f'"{_INSTALLATION_ID}"'])
         change = None
         if call.shell.place and call.name in _CHANGING_PROGRAMS:
-            change = changes.describe_remote_command(call.name, call.words, call.shell.place, self.cluster.view())
+            change = describe_remote_command(call.name, call.words, call.shell.place, self.cluster.view())
         elif call.name == "kubectl":
-            change = changes.describe_kubectl(call.words)
+            change = describe_kubectl(call.words)
         run = super().call
         if change is None or self._is_in_change:
             return await run(call, program)
         return self._report_change(change, call, lambda buffered: run(buffered, program))
 
-    def _report_change(
-        self, change: changes.Change, call: ProgramCall, run: Callable[[ProgramCall], Awaitable[int]]
-    ) -> int:
+    def _report_change(self, change: Change, call: ProgramCall, run: Callable[[ProgramCall], Awaitable[int]]) -> int:
         """Run the command ``call`` as a change of the session, and return its exit code."""
         out, err, codes = bytearray(), bytearray(), list[int]()
 
@@ -154,7 +161,7 @@ class ExportShell(OperatorShell):
 
         self._is_in_change = True
         try:
-            self._session_clock.session.perform(changes.CommandCall(change, apply))
+            self._session_clock.session.perform(CommandCall(change, apply))
         except Inconclusive:  # An injected fault has dropped the response.
             return call.fail("Unable to connect to the server: i/o timeout")
         finally:
@@ -228,3 +235,89 @@ class ExportShell(OperatorShell):
             words = ["annotate", "pod", metadata["name"], "-n", metadata["namespace"], "--overwrite", *edits]
             code = await call.shell.call(["kubectl", *words], call.streams) or code
         return code
+
+
+class CommandCall(ExecutorCall[Reply]):
+    """A change that passes through the executor's wrappers like any other, but is made by the callback ``run``."""
+
+    __slots__ = ("_run",)
+
+    def __init__(self, change: Change, run: Callable[[], Reply]) -> None:
+        self.method_name, self.arguments = change
+        self._run = run
+
+    def apply_to(self, executor: Executor) -> Reply:
+        return executor.perform(self) if isinstance(executor, ExecutorWrapper) else self._run()
+
+
+def describe_kubectl(words: Sequence[str]) -> Change | None:
+    """Return the change that kubectl makes with the arguments ``words``, or None if no executor method matches."""
+    parsed = [*parse_kubectl_arguments(words)]
+    options = {part.name: part.value for part in parsed if not isinstance(part, str)}
+    names = [part for part in parsed if isinstance(part, str)]
+    # Split KIND/NAME, which is the second or third word. Later words, such as labels, may also contain a slash.
+    at = 2 if names[:1] in (["set"], ["rollout"]) else 1
+    names[at : at + 1] = names[at].split("/", 1) if names[at:] else []
+    match names:
+        case ["ko", database, "kick", server]:
+            return "kick", (next(db for db in DATABASES if db.value == database), "", server)
+        case ["label" | "annotate" as verb, "node" | "pod" as kind, name, edit] if (verb == "label") is (
+            kind == "node"
+        ):
+            key, equals, value = edit.partition("=")
+            return f"{verb}_{kind}", (name, key, value) if equals else (name, key.removesuffix("-"), None)
+        case ["delete", "pod" | "node" as kind, name]:
+            return f"delete_{kind}", (name,)
+        case ["delete", "pod"] if options.get("selector", "").startswith("app=") and "field-selector" not in options:
+            return "delete_pods", (options["selector"].removeprefix("app="),)
+        case ["cordon" | "uncordon" as verb, node]:
+            return "cordon", (node, verb == "cordon")
+    return _describe_workload_change(names, options)
+
+
+def _describe_workload_change(names: Sequence[str], options: dict[str, str]) -> Change | None:
+    match names:
+        case ["scale", _, workload] if options.get("replicas", "").isdecimal():
+            return "scale", (workload, int(options["replicas"]))
+        case ["set", "env", kind, workload, assignment] if kind in _KINDS:
+            return "set_env", (_KINDS[kind], workload, *assignment.partition("=")[::2])
+        case ["rollout", "pause" | "resume" as verb, _, workload]:
+            return verb, (workload,)
+        case ["rollout", "restart", kind, workload] if kind in _KINDS:
+            return "restart_rollout", (_KINDS[kind], workload)
+        case ["patch", kind, workload] if kind in _KINDS:
+            with suppress(ValueError, LookupError, TypeError):
+                spec = json.loads(options["patch"])["spec"]
+                if "paused" in spec:  # This also starts or ends a hold of the rollout.
+                    return "pause" if spec["paused"] else "resume", (workload,)
+                return "patch_rollout", (workload, spec["minReadySeconds"])
+    return None
+
+
+def describe_remote_command(name: str, words: Sequence[str], place: Sequence[str], view: ClusterView) -> Change | None:
+    """Return the change that the program ``name`` makes in a pod or on a node, or None.
+
+    ``place`` is the command that reached the pod or node: ``ssh NODE`` or ``kubectl exec POD --``.
+    """
+    if place[0] == "ssh":
+        node = place[1]
+    else:
+        node = next((pod.node or "" for pod in view.pods if pod.name == place[-2].removeprefix("pod/")), "")
+    text = " ".join(words)
+    for database in DATABASES:
+        if name.endswith("-appctl") and f"cluster/kick {database.schema} " in text:
+            return "kick", (database, node, words[-1])
+        if name == "ovsdb-client" and "restore" in words and database.schema in words:
+            return "restore", (database, node, Path("/dev/stdin"))
+        # A transfer has no effect on a follower, and printed commands send it without knowing the leader.
+        is_leader = any(leader == node for leader, _ in view.leaders(database))
+        if name.endswith("-appctl") and is_leader and re.search(rf"{database}_db\.ctl .*transfer-leadership", text):
+            return "move_leadership", (database, node)
+        sources = words[:-1] if name == "mv" else words if name == "rm" else ()
+        if any(path.rpartition("/")[2] == database.file for path in sources):
+            # A member's file is renamed only by a repair or recovery, which keeps it as a copy.
+            return "set_aside" if name == "mv" and view.leader(database) is None else "remove_directory", (
+                node,
+                (database.file,),
+            )
+    return None

@@ -8,7 +8,7 @@ from typing import Protocol
 from harness.executors.ovsdb import requirements
 from harness.executors.ovsdb.netns import NamespaceNetwork
 from harness.executors.ovsdb.network import LoopbackNetwork
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.processes import Spawner
 
 
 class Lan(Protocol):

@@ -14,7 +14,7 @@ from typing import Any
 from harness.cluster import MemberStatus
 from harness.cluster.raft_status import parse
 from harness.executors.ovsdb import jsonrpc
-from harness.executors.ovsdb.spawner import Spawner
+from harness.executors.ovsdb.processes import Spawner
 from tests.support.conformance.backends import lan
 from tests.support.conformance.backends.protocol import ACKNOWLEDGED, NAME, NO_ANSWER, REFUSED, CommandReply
 

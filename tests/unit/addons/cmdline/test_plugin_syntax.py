@@ -8,8 +8,8 @@ import pytest
 
 from harness.pasted.command_effects import NOTHING, SERVERS, changed_parts
 from harness.runbooks.command_table import RunbookCommand, parse_command
+from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, split_namespace
-from harness.shell.cmdline.read_only import is_irrelevant_command
 
 
 @pytest.mark.parametrize(

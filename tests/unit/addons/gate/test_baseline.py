@@ -11,13 +11,14 @@ from xml.etree import ElementTree
 import pytest
 
 from harness.errors import BadInput
-from harness.gate import _stage_runner, engine
+from harness.gate import engine, stage_runner
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import gate_plan
 from harness.gate.report.github import format_annotations, format_job_summary
+from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, GateResult
 from harness.gate.settings import GateSettings
 from harness.gate.stages import generate_single_fault_cases, select_gate_faults
@@ -139,7 +140,7 @@ def test_share_budget_divides_budget_among_procedures(
 
     def record_budget(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
         budgets.append(settings.budget)
-        return _stage_runner.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
+        return stage_runner.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
 
     monkeypatch.setattr(engine, "gate_plan", record_budget)
     ovnswap("gate", "guarded", "--time-budget", "90s", *options)

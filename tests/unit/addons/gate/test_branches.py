@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import ExitCode
-from harness.runbooks.execution.script_run import sandbox_unavailable_reason
+from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
 from harness.runbooks.unreached import Effect, find_changing_commands, find_effects
 from tests.support.cli import ovnswap
 

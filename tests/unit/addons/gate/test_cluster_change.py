@@ -7,7 +7,7 @@ from dataclasses import replace
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
-from harness.gate.baselines.cluster_change import ClusterChange, ClusterSettings
+from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case
 

@@ -12,8 +12,8 @@ import pytest
 from harness.cluster import CENTRAL, ClusterView, Versions, rollout_order
 from harness.cluster.health import majority
 from harness.errors import OvnswapError
-from harness.gate.mutation import clusters
-from harness.gate.mutation.clusters import MutantCluster
+from harness.gate.mutation import mutants
+from harness.gate.mutation.mutants import MutantCluster
 from harness.gate.mutation.scoring import explain_equivalence
 from harness.gate.subject import built_in_subjects
 from harness.procedures import mutations
@@ -29,7 +29,7 @@ VERBS = ("remove", "add", "replace")
 
 @cache
 def baseline_cluster(verb: str) -> MutantCluster:
-    return clusters.mutant_clusters(built_in_subjects(f"guarded:{verb}")[0])[0]
+    return mutants.mutant_clusters(built_in_subjects(f"guarded:{verb}")[0])[0]
 
 
 @cache

@@ -9,12 +9,12 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.gate._exemptions import PlanExemptions
-from harness.gate._scripts.controls import ScriptExemptions
-from harness.gate._scripts.summary import summarize_script_run
 from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.exemptions import PlanExemptions
 from harness.gate.result import is_failed_run
 from harness.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.gate.script_evaluation import summarize_script_run
+from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.script_stages import gate_program
 from harness.gate.stages import select_applicable_clusters
 from harness.gate.subject import Subject, built_in_subjects
@@ -22,7 +22,7 @@ from harness.procedures import steps
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
-from harness.rehearsal.faults.context import LEADER, MEMBER, OUT, FaultContext
+from harness.rehearsal.faults.catalogue import LEADER, MEMBER, OUT, FaultContext
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.worker_pool import never
 from tests.support.gate import SINGLE_RUN

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.cluster.ovs_restart.counting import SwitchRestarts
+from harness.cluster.switches import SwitchRestarts
 from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.rehearsal.case import PlannedFault, Position
-from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.statistics import SkippedHandovers
 from harness.report.switch_text import describe_skipped_handovers
 from tests.support.cli import ovnswap
 from tests.support.harmless_edits import ADD, HarmlessEdit

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.gate._exemptions import PlanExemptions
 from harness.gate.cluster_matrix import VERSION_PROFILES, cluster_variants
+from harness.gate.exemptions import PlanExemptions
 from harness.gate.subject import built_in_subjects
 from harness.procedures.steps import ResumeRollout
 from harness.rehearsal import single_run

@@ -15,8 +15,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import DATABASES, Versions
 from harness.errors import BadInput
-from harness.gate import comparison
-from harness.gate._exemptions import find_single_fault_exemption
+from harness.gate.baselines import compare
 from harness.gate.cluster_matrix import (
     FIRST,
     FOLLOWER,
@@ -28,10 +27,12 @@ from harness.gate.cluster_matrix import (
     find_target_node,
 )
 from harness.gate.engine import gate_plan
+from harness.gate.exemptions import find_single_fault_exemption
 from harness.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
+from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_failure_headline, format_gate_report, format_replay_command, gate_data
+from harness.gate.report.text import format_failure_headline, format_gate_report, format_replay_command
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
 from harness.gate.script_stages import gate_runbook
 from harness.gate.settings import GateSettings
@@ -189,27 +190,27 @@ def test_script_with_literal_addresses_runs_only_on_inferred_cluster() -> None:
 
 
 def test_regression_against_baseline_fails_gate(passed: GateResult, caught: GateResult) -> None:
-    same = comparison.compare_with_baseline(replace(passed), passed)
+    same = compare.compare_with_baseline(replace(passed), passed)
     assert (same.verdict, same.regressions) == (PASSED, ())
     variant = next(iter(passed.metrics.stall_seconds))
     for name, allowance in (
-        ("stall", comparison.MAX_STALL_INCREASE),
-        ("at_zero", comparison.MAX_ZERO_TOLERANCE_INCREASE),
+        ("stall", compare.MAX_STALL_INCREASE),
+        ("at_zero", compare.MAX_ZERO_TOLERANCE_INCREASE),
         ("without", 0.0),
     ):
         before = dict(getattr(passed.metrics, name))
         for grown, worse in ((allowance, False), (allowance + 1.0, True)):
             metrics = replace(passed.metrics, **{name: {**before, variant: before[variant] + grown}})
-            assert bool(comparison.compare_with_baseline(replace(passed, metrics=metrics), passed).regressions) == worse
+            assert bool(compare.compare_with_baseline(replace(passed, metrics=metrics), passed).regressions) == worse
     lost = {**passed.metrics.quorum_loss_seconds, variant: 200.0}
     zero = {**passed.metrics.zero_tolerance_seconds, variant: passed.metrics.zero_tolerance_seconds[variant] + 199.0}
     kept = replace(passed, metrics=replace(passed.metrics, zero_tolerance_seconds=zero))
     before = replace(passed, metrics=replace(passed.metrics, quorum_loss_seconds=lost))
-    assert comparison.compare_with_baseline(kept, before).regressions == (), (
+    assert compare.compare_with_baseline(kept, before).regressions == (), (
         "zero failure tolerance is better than the baseline's quorum loss"
     )
-    fewer = replace(passed.metrics, pass_percent=passed.metrics.pass_percent - comparison.MAX_PASS_RATE_DROP - 0.1)
-    assert comparison.compare_with_baseline(replace(passed, metrics=fewer), passed).verdict == FAILED
+    fewer = replace(passed.metrics, pass_percent=passed.metrics.pass_percent - compare.MAX_PASS_RATE_DROP - 0.1)
+    assert compare.compare_with_baseline(replace(passed, metrics=fewer), passed).verdict == FAILED
 
 
 def test_empty_result_does_not_pass(passed: GateResult) -> None:

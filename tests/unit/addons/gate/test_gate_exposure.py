@@ -11,12 +11,13 @@ import pytest
 from ci.pinned import V1_13_15, V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.gate import script_campaign
-from harness.gate._scripts.exposure import find_lowest_tolerance_faults, measure_script_exposure
-from harness.gate.cases.first_round import split_first_round
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import gate_plan
 from harness.gate.report.github import format_job_summary
-from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.report.json_data import gate_data
+from harness.gate.report.text import format_gate_report
+from harness.gate.schedule import split_first_round
+from harness.gate.script_evaluation import find_lowest_tolerance_faults, measure_script_exposure
 from harness.gate.settings import GateSettings
 from harness.gate.stages import StageCase, generate_single_fault_cases, select_applicable_clusters
 from harness.gate.subject import built_in_subjects

@@ -9,24 +9,22 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database, Versions
-from harness.cluster.event_tags import Event, EventKind
+from harness.cluster.runs.events import Event, EventKind
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
-from harness.gate._stage_runner import StageRunner
 from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals
-from harness.gate.baselines.base_runs import OTHER_SEEDS, BaseRuns
-from harness.gate.baselines.fault_mapping import map_faults
-from harness.gate.baselines.inheritance import explain_new_failure
-from harness.gate.baselines.inherited_gaps import inherit_gaps
+from harness.gate.baselines.case_mapping import map_faults
+from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, explain_new_failure, inherit_gaps
 from harness.gate.report.github import format_annotations, format_job_summary
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.gate.settings import GateSettings, PullRequest
+from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
 from harness.gate.subject import Subject, built_in_subjects
 from harness.invariants import Violation
-from harness.invariants.write_outage import WriteOutage
+from harness.invariants.liveness import WriteOutage
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.receipt import INTERRUPTED

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
-from harness.cluster.recording import RecordedAttempt, RecordedStep, Recording
+from harness.cluster.runs.recording import RecordedAttempt, RecordedStep, Recording
 from harness.cluster.spec import ClusterSpec
 from harness.gate import real_replay
 from harness.gate.cluster_matrix import cluster_variants

@@ -7,13 +7,13 @@ from itertools import takewhile
 import pytest
 
 from harness.cluster import Database
-from harness.gate._export_versions import list_candidate_profiles, select_export_profiles
-from harness.gate._stage_runner import StageRunner
-from harness.gate.cases.selection import CaseSelection, Shard
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.report.text import format_gate_report, gate_data
+from harness.gate.exports import list_candidate_profiles, select_export_profiles
+from harness.gate.report.json_data import gate_data
+from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, PASSED
-from harness.gate.settings import GateSettings
+from harness.gate.settings import CaseSelection, GateSettings, Shard
+from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import build_plan_stages, select_applicable_clusters
 from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal.lab_setup import open_lab

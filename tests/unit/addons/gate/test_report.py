@@ -11,7 +11,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness import create_cluster, procedures
-from harness.cluster.recording import MarkKind
+from harness.cluster.runs.recording import MarkKind
 from harness.cluster.spec import ClusterSpec
 from harness.export.markdown import render_runbook
 from harness.gate.cluster_matrix import VERSION_PROFILES

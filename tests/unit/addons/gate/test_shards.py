@@ -7,9 +7,8 @@ import pytest
 
 from bench.first_failure.bugs import BUGS
 from harness.errors import BadInput
-from harness.gate._stage_runner import StageRunner
-from harness.gate.cases.selection import CaseSelection, Shard
-from harness.gate.settings import GateSettings
+from harness.gate.settings import CaseSelection, GateSettings, Shard
+from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import build_plan_stages
 from harness.gate.subject import built_in_subjects
 from harness.rehearsal.receipt import FIRST_ROUND

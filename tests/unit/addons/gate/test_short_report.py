@@ -7,13 +7,13 @@ from itertools import combinations
 
 import pytest
 
-from harness.gate.cases.selection import CaseSelection, Shard
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import GateMetrics, GateResult, StageResult
+from harness.gate.settings import CaseSelection, Shard
 from harness.gate.subject import built_in_subjects
 from harness.procedures import guarded, steps
-from harness.rehearsal.skipped_handovers import SkippedHandovers
+from harness.rehearsal.statistics import SkippedHandovers
 from harness.report.page import render
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
 from harness.runbooks.lint.rules import NO_BACKUP

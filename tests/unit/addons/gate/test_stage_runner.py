@@ -8,15 +8,15 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.gate._exemptions import ExemptionCheck, find_pair_exemption
-from harness.gate._stage_runner import StageRunner
-from harness.gate.cases.selection import CaseSelection
+from harness.gate.exemptions import ExemptionCheck, find_pair_exemption
 from harness.gate.report.github import format_job_summary
+from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import gate_data, verdict_line
+from harness.gate.report.text import verdict_line
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.gate.settings import GateSettings
+from harness.gate.settings import CaseSelection, GateSettings
+from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
 from harness.gate.subject import built_in_subjects
 from harness.procedures.request import PlanRequest

@@ -14,9 +14,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import TODAY
-from harness.gate._untested_releases import describe_tested_releases, find_untested_branches
-from harness.gate.comparison import compare_with_baseline
+from harness.gate.baselines.compare import compare_with_baseline
 from harness.gate.engine import gate_plan
+from harness.gate.releases import describe_tested_releases, find_untested_branches
 from harness.gate.report.text import format_metrics_line, verdict_line
 from harness.gate.result import PASSED, compute_metrics
 from harness.gate.subject import built_in_subjects

@@ -10,7 +10,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from harness.emulator.descendants import create_marker, terminate_descendants
+from harness.emulator.workspace import create_marker, terminate_descendants
 from tests.support.cli import start_process
 
 CHILD = "sh -c 'echo $$; exec /bin/sleep 300'"

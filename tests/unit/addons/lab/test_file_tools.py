@@ -8,7 +8,8 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.runbooks.execution.result import INTERPRETED
+from harness.runbooks.execution.script_run import run_script
 
 
 @pytest.mark.parametrize(

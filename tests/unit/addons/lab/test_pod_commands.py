@@ -9,9 +9,9 @@ import pytest
 
 from fake_kube.kube_ovn import render_chart
 from fake_kube.objects import Object
-from harness.emulator.kube.pod_commands import describe_unknown_command
+from harness.emulator.workloads import describe_unknown_command
 from harness.executors.kube.node_directory import pod_body
-from harness.gate.controllers.manifests import load_manifests
+from harness.gate.controllers.controller import load_manifests
 from tests.support.paths import ROOT
 
 TOOL = {"name": "tool", "image": "example.org/tool:1", "command": ["/tool", "--restart"]}

@@ -16,10 +16,11 @@ from ci.pinned import V1_13_OVS_3_1
 from fake_kube.objects import uid
 from fake_kube.resources import PODS
 from harness import executors
-from harness.cluster import CENTRAL, Database, backup_file
-from harness.cluster.chassis import delete_command
+from harness.cluster import CENTRAL, Database
+from harness.cluster.backups import backup_file
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import chassis_delete_command
 from harness.emulator.clock import LabClock
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.nodes.containers import Containers, NotRunning
@@ -307,8 +308,8 @@ def test_commands_for_removing_node_from_kubernetes_work(inside: CentralShell) -
     inside.cluster.sleep(60)
     assert not inside.cluster.kube.nodes[last].ready
     assert inside.run("ls", "/", node=last).code == 0
-    assert inside.run(*delete_command(last)).out == f"{uid('chassis', last)}\n"
-    assert inside.run(*delete_command(last)) == (0, "", "")
+    assert inside.run(*chassis_delete_command(last)).out == f"{uid('chassis', last)}\n"
+    assert inside.run(*chassis_delete_command(last)) == (0, "", "")
     assert last not in inside.sh("ovn-sbctl --no-leader-only show").out
     assert inside.run("systemctl", "start", "kubelet", node=last).code == 0
 

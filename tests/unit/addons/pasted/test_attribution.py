@@ -11,7 +11,7 @@ from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import documented, guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.repair import repair
 from tests.support.pasted.outputs import ADDRESSES, NODE_TABLE, POD_TABLE, PODS, SIDS, status
 

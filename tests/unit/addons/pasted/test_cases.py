@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from harness.cluster import Database, Fact, ServerEntry, health
+from harness.cluster.problems import NO_LEADER
 from harness.cluster.raft_status import render
-from harness.cluster.runs.symptom import NO_LEADER
 from harness.errors import BadInput
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster

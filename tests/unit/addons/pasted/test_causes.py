@@ -14,7 +14,7 @@ from harness.pasted.facts import PASTE_ADVICE
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (

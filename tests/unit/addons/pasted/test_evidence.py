@@ -13,7 +13,7 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from harness.errors import ExitCode
-from harness.report.wrapping import wrap_if_prose
+from harness.report.layout import wrap_if_prose
 from harness.util.quoting import clean
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, POD_HEAD, PODS, SB, WORKER, pod_object, table

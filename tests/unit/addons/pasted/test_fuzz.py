@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from harness.cluster import ClusterView
 from harness.cluster.addresses import host_of, is_ip, is_raft_address
-from harness.cluster.object_names import is_label, is_object_name
+from harness.cluster.names import is_label, is_object_name
 from harness.errors import BadInput
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text

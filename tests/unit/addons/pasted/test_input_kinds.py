@@ -14,7 +14,7 @@ from harness.pasted.collect import collection_time
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.procedures.steps import RestartOutdated
 from tests.support.messages import mentions

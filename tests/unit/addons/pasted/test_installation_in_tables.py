@@ -9,7 +9,7 @@ from harness.errors import Refused
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.pasted.outputs import (
     ADDRESSES,
     NB,

@@ -16,11 +16,11 @@ from harness.errors import BadInput, Refused
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
-from harness.report import text
+from harness.report import status_text
 from harness.report.status import build_status_report
-from harness.report.text import CONDITIONS
+from harness.report.status_text import CONDITIONS
 from tests.support.messages import labeled
 from tests.support.pasted.intervening_lines import CHANGE_COMMANDS, CHANGES, FAULTS, NOISE, PROMPTS
 from tests.support.pasted.outputs import NB as LATE_NB
@@ -57,7 +57,7 @@ def rank_status(session: str) -> tuple[int, str]:
         known = read(session)
     except (BadInput, Refused) as error:
         return 0, str(error)
-    lines = text.status_lines(build_status_report(known.view, known.files), wide=True)
+    lines = status_text.status_lines(build_status_report(known.view, known.files), wide=True)
     rank = 1 + lines[0].startswith("safe to work") + lines[0].startswith("safe to work:")
     return rank, "\n".join([*lines, *(f"line {entry.line}: {entry.cause}: {entry.text}" for entry in known.unread)])
 

@@ -17,11 +17,10 @@ from hypothesis import strategies as st
 
 from ci.pinned import V1_16_2
 from harness import ClusterSpec, create_cluster
-from harness.cluster.logs.certificates import parse_bundle_digest, parse_chain_check
-from harness.cluster.logs.lines import add_handshake_peers, parse_log_line
-from harness.cluster.logs.severity import Severity
+from harness.cluster.log_lines import Severity, add_handshake_peers, parse_log_line
+from harness.cluster.tls import parse_bundle_digest, parse_chain_check
 from harness.errors import ExitCode
-from harness.procedures.diagnosis._log_context import _rate
+from harness.procedures.diagnosis.failing_pods import _rate
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, PODS, SB, pod_object
 

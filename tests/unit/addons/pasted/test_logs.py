@@ -6,13 +6,13 @@ import re
 
 import pytest
 
-from harness.cluster.logs.lines import MEANINGS
+from harness.cluster.log_lines import MEANINGS
 from harness.errors import BadInput
 from harness.pasted.facts import PASTE_ADVICE
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
+from harness.procedures.advice.search import diagnose
 from harness.procedures.diagnosis import CATALOGUE
-from harness.procedures.remedies import diagnose
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import NB, POD_TABLE, SB
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 
 from harness.cluster import NodeFiles
-from harness.cluster.file_source import FileSource
+from harness.cluster.file_states import FileSource
 from harness.errors import BadInput
 from harness.pasted.collect import redact
 from harness.pasted.facts import gather_facts

@@ -12,7 +12,7 @@ from harness.errors import BadInput
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (
     ADDRESSES,

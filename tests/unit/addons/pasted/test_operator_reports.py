@@ -7,17 +7,17 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.cli.inputs.directories import list_input_files
+from harness.cli.inputs.files import list_input_files
 from harness.cluster import DATABASES, ClusterView, Fact
 from harness.cluster.preflight import REFUSED, WARN, Check
 from harness.errors import BadInput, ExitCode
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.membership import PlanOptions
-from harness.procedures.remedies import diagnose
 from harness.report.status import build_status_report
-from harness.report.text import headline
+from harness.report.status_text import headline
 from tests.support import views
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import (

@@ -16,7 +16,7 @@ from harness.cluster.raft_status import render
 from harness.errors import BadInput
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.messages import addresses_in, mentions, numbers_in
 from tests.support.pasted.outputs import ADDRESSES, NB, NODE_TABLE, POD_TABLE, PODS, SIDS, UUID_SUFFIX, server, status
 

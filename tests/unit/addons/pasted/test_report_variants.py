@@ -18,10 +18,10 @@ from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.recover import recover
-from harness.procedures.recover_errors import format_node_script
-from harness.procedures.remedies import diagnose
-from harness.report.wrapping import wrap_text
+from harness.procedures.recovery.missing_copies import format_node_script
+from harness.report.layout import wrap_text
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import (

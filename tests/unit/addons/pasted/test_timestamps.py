@@ -13,10 +13,9 @@ import pytest
 
 from harness.cluster import ClusterView, Database, MemberStatus, PeerConnection, ServerEntry, health
 from harness.cluster.raft_status import render
-from harness.pasted.line_prefixes import parse_timestamp
 from harness.pasted.reader import read_cluster
-from harness.pasted.transcript import Text
-from harness.procedures.remedies import diagnose
+from harness.pasted.transcript import Text, parse_timestamp
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.messages import mentions
 from tests.support.pasted.outputs import ADDRESSES, POD_TABLE, PODS, SB, SIDS, deployment, server

@@ -8,7 +8,7 @@ from harness.errors import Refused
 from harness.pasted.merge import KnownCluster
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import build_plan_with_remedies, diagnose
+from harness.procedures.advice.search import build_plan_with_remedies, diagnose
 from harness.procedures.request import PlanRequest
 from tests.support.pasted.outputs import (
     ADDRESSES,

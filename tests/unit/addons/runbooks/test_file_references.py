@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.gate.changes.changed_files import select_procedures
+from harness.gate.changed_files import select_procedures
 from harness.project.config import GateConfig
 from harness.runbooks.formats.source_file import find_called_files
 

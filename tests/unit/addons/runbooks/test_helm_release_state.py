@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.emulator.helm.errors import UnsupportedHelmInput
-from harness.emulator.helm.field_conflicts import FieldConflicts
+from harness.emulator.helm.command import FieldConflicts, UnsupportedHelmInput
 from harness.shell.errors import KnownHarm
 from tests.support import helm
 from tests.support.views import healthy

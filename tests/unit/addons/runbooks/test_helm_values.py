@@ -9,10 +9,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from harness.emulator.helm.charts import replace_member_list
-from harness.emulator.helm.errors import HelmError, RejectedByHelm, UnsupportedHelmInput
+from harness.emulator.helm.command import HelmError, RejectedByHelm, UnsupportedHelmInput
 from harness.emulator.helm.options import SET_OPTIONS
-from harness.gate.report._stored_values import relies_on_stored_values
+from harness.emulator.helm.upgrade import replace_member_list
+from harness.gate.report.verdict import relies_on_stored_values
 from tests.support import helm
 from tests.support.views import healthy
 

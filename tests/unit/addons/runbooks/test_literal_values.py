@@ -9,8 +9,8 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
-from harness.gate._exemptions import find_single_fault_exemption
 from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.exemptions import find_single_fault_exemption
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
 from harness.gate.script_stages import gate_runbook
 from harness.gate.settings import GateSettings
@@ -21,7 +21,7 @@ from harness.rehearsal import single_run
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.single_run import Verdict
 from harness.runbooks import reader
-from harness.runbooks.execution.script_run import INTERPRETED
+from harness.runbooks.execution.result import INTERPRETED
 from harness.runbooks.lint import ERROR, lint
 from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.paths import RUNBOOKS_DIR

@@ -8,7 +8,7 @@ import pytest
 
 from harness import executors
 from harness.procedures import steps
-from harness.runbooks import reader
+from harness.runbooks import reader, runbook
 from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine
 from harness.runbooks.formats import markdown
 from harness.runbooks.lint import lint
@@ -47,7 +47,7 @@ REMOVE_PLAYBOOK = """\
 """
 
 
-def lint_playbook(text: str, name: str = "out.yml") -> tuple[reader.Runbook, dict[str, list[int]]]:
+def lint_playbook(text: str, name: str = "out.yml") -> tuple[runbook.Runbook, dict[str, list[int]]]:
     """Lint a playbook on its inferred cluster. Return the parsed runbook and the lines reported by each rule."""
     (cluster,) = reader.infer_clusters(text.encode(), name)
     with closing(executors.create("sim", cluster.spec)) as lab:

@@ -10,7 +10,7 @@ from harness.cluster import ClusterView, Database
 from harness.errors import BadInput
 from harness.export.markdown import render_runbook
 from harness.procedures import documented, steps
-from harness.runbooks import reader
+from harness.runbooks import reader, runbook
 from harness.runbooks.command_table import COMMAND_FORMS, UNKNOWN_HOST, CommandForm, RunbookCommand
 from harness.runbooks.formats.source_file import SourceCommand
 from harness.runbooks.lint import lint
@@ -22,13 +22,13 @@ from tests.support.runbook_samples import SCRIPT, A, B, C, D, plans, trace_parts
 from tests.support.views import healthy
 
 
-def read_single(text: str, view: ClusterView, node: str = C, name: str = "a.sh") -> reader.Runbook:
+def read_single(text: str, view: ClusterView, node: str = C, name: str = "a.sh") -> runbook.Runbook:
     runbooks = reader.read_runbook(text.encode(), name, view, node)
     assert len(runbooks) == 1
     return runbooks[0]
 
 
-def steps_of(parsed: reader.Runbook) -> list[steps.Step]:
+def steps_of(parsed: runbook.Runbook) -> list[steps.Step]:
     return [entry.step for entry in parsed.steps]
 
 

@@ -11,7 +11,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
-from harness.runbooks.execution.script_run import INTERPRETED, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions
 

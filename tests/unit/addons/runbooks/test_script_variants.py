@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
-from harness.runbooks.execution.script_run import sandbox_unavailable_reason
+from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
 from harness.runbooks.unreached import find_changing_commands
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, SB

@@ -14,8 +14,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster.client_history import History
-from harness.cluster.recording import Recording
-from harness.cluster.runs.symptom import HealthProblem, Symptom
+from harness.cluster.problems import HealthProblem, Symptom
+from harness.cluster.runs.recording import Recording
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.nodes.backends import prepare
@@ -24,7 +24,8 @@ from harness.emulator.sandbox import bubblewrap
 from harness.emulator.sandbox.clock import SandboxClock
 from harness.gate import script_campaign
 from harness.rehearsal.case import PlannedFault, Position
-from harness.runbooks.execution.script_run import ScriptRun, end_faults, schedule_fault
+from harness.runbooks.execution.result import ScriptRun
+from harness.runbooks.execution.supervisor import end_faults, schedule_fault
 from harness.runner.end_check import EndCheckResult
 from tests.support.cli import ovnswap
 from tests.support.messages import mentions

@@ -9,7 +9,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.runbooks.execution.script_run import INTERPRETED, run_script
+from harness.runbooks.execution.result import INTERPRETED
+from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.formats.source_file import SourceCommand
 from tests.support.runbook_samples import trace_parts
 

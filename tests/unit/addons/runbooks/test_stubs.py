@@ -14,7 +14,8 @@ from harness.emulator.stubs import Stub, use_stubs
 from harness.gate.baselines.approvals import _describe_version
 from harness.gate.subject import Subject
 from harness.rehearsal.case import PlannedFault
-from harness.runbooks.execution.script_run import INTERPRETED, SANDBOX, ScriptRun, run_script
+from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
+from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")

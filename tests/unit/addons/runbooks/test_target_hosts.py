@@ -8,7 +8,7 @@ import pytest
 
 from harness import executors
 from harness.runbooks import reader
-from harness.runbooks.formats.host_hints import EVERY_MEMBER, TARGET_NODE, find_named_hosts
+from harness.runbooks.formats.hosts import EVERY_MEMBER, TARGET_NODE, find_named_hosts
 from harness.runbooks.lint import lint
 from tests.support.messages import mentions
 

@@ -18,7 +18,7 @@ from harness.emulator.workloads import targets_absent_application, watch_image_c
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.unreached import Effect, find_effects
-from harness.shell.cmdline.other_workloads import find_other_workloads
+from harness.shell.cmdline.effects import find_other_workloads
 from tests.support import helm
 from tests.support.cli import ovnswap
 from tests.support.views import healthy

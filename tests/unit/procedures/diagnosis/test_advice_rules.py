@@ -8,8 +8,8 @@ import pytest
 
 from harness.cluster import Database
 from harness.procedures.advice.remedy import NO_SAFE_ACTION
+from harness.procedures.advice.search import diagnose
 from harness.procedures.diagnosis.node_lists import advise_reconciliation, find_stalled_pods
-from harness.procedures.remedies import diagnose
 from tests.support.cluster_descriptions import build_cluster
 from tests.support.messages import mentions
 from tests.support.views import A, healthy

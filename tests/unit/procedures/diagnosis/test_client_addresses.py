@@ -8,9 +8,9 @@ import pytest
 
 from harness.cluster import ClusterView, Database, Fact
 from harness.cluster.run_record import DONE, RunRecord
-from harness.procedures import diagnosis, guarded, remedies
-from harness.procedures.advice import direct_fixes
-from harness.procedures.diagnosis.conditions.client_addresses import CLIENT_CANNOT_CONNECT
+from harness.procedures import diagnosis, guarded
+from harness.procedures.advice import direct_fixes, search
+from harness.procedures.diagnosis.conditions.clients import CLIENT_CANNOT_CONNECT
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)
@@ -53,7 +53,7 @@ def test_advice_describes_only_what_its_commands_change(has_wrong_replicas: bool
     cluster = healthy(3).set_env(CONTROLLER, "OVN_DB_IPS", "172.18.0.4,172.18.0.5")
     if has_wrong_replicas:
         cluster.put_workload("ovn-central", replicas=4)
-    (finding,) = [check for check in remedies.diagnose(cluster.view()) if check.id == CLIENT_CANNOT_CONNECT]
+    (finding,) = [check for check in search.diagnose(cluster.view()) if check.id == CLIENT_CANNOT_CONNECT]
     assert any(CONTROLLER in line and "OVN_DB_IPS=" in line for line in finding.commands)
     assert finding.todo.startswith(direct_fixes.RECONCILE_ADVICE) == has_wrong_replicas
     assert (f"OVN_DB_IPS of {CONTROLLER}" in finding.todo) != has_wrong_replicas

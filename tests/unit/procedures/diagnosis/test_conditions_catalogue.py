@@ -9,10 +9,10 @@ from types import ModuleType
 import pytest
 
 from harness.cli import suggestions
-from harness.cli.embedded_commands import find_commands
+from harness.cli.suggestions import find_commands
 from harness.cluster.preflight import REFUSED, Check
+from harness.procedures.advice.search import diagnose
 from harness.procedures.diagnosis import CATALOGUE, Condition, advice_commands, conditions
-from harness.procedures.remedies import diagnose
 from tests.support.diagnosis_cases import (
     NB,
     POSITIVE_CASES,

@@ -9,7 +9,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness import executors
 from harness.cluster import DATABASES, DatabaseCopy, Fact, NodeFiles
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.faults.initial import inject_initial_faults
 from harness.tape import Tape

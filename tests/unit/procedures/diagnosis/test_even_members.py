@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.views import healthy, names_of
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from harness import ClusterSpec, Fault, FaultKind, StepFailed, create_cluster, procedures, scenario
 from harness.cluster.spec import TODAY
-from harness.emulator.helm.chart_keys import CHART_V1, CHART_V2
-from harness.procedures.remedies import diagnose
+from harness.emulator.helm.chart import CHART_V1, CHART_V2
+from harness.procedures.advice.search import diagnose
 from tests.support.diagnosis_cases import POSITIVE_CASES
 from tests.support.messages import mentions
 

@@ -7,7 +7,7 @@ import pytest
 from harness.cluster import Database
 from harness.cluster.preflight import Check
 from harness.procedures import guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from harness.cluster import Fact
 from harness.procedures import guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.views import healthy, names_of
 
 A, B, C, D = names_of(4)

@@ -10,7 +10,7 @@ from harness.cluster import CENTRAL, Database, NodeFiles
 from harness.cluster.database_copy import with_backups
 from harness.cluster.preflight import Check
 from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.diagnosis_cases import A, B, C, D, E, kicked, with_second_cluster
 from tests.support.views import Cluster, healthy
 

@@ -6,8 +6,8 @@ import re
 
 from harness.cluster import Database
 from harness.procedures import guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.planning.validation import check_quorum_forecast
-from harness.procedures.remedies import diagnose
 from tests.support.diagnosis_cases import give_up_files
 from tests.support.messages import mentions
 from tests.support.views import healthy, names_of

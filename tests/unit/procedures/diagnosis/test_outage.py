@@ -12,10 +12,10 @@ from harness.errors import BadInput, NeedsOutput
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
 from harness.procedures import request, steps
+from harness.procedures.advice.search import RemedyFinder, diagnose
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
-from harness.procedures.recover_errors import CopyProblem, format_node_script
-from harness.procedures.remedies import RemedyFinder, diagnose
+from harness.procedures.recovery.missing_copies import CopyProblem, format_node_script
 from harness.procedures.steps.command_lines import query_all_statuses
 from tests.support.messages import mentions
 from tests.support.pasted.node_output import add_checksum, remove_checksums

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.views import healthy
 
 

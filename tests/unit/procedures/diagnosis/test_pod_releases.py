@@ -13,7 +13,7 @@ from harness.cluster.running_releases import select_simulated_release
 from harness.errors import ExitCode
 from harness.procedures import guarded, steps
 from harness.procedures.diagnosis import findings
-from harness.procedures.diagnosis.upgrades import advise_upgrade
+from harness.procedures.diagnosis.releases import advise_upgrade
 from harness.procedures.recovery.plan_parts import check_installation
 from tests.support.cli import ovnswap
 from tests.support.pasted.outputs import NB, NODE_TABLE, POD_TABLE, PODS, SB

@@ -6,9 +6,9 @@ import pytest
 
 from harness.cluster import kube_ovn_releases
 from harness.cluster.spec import TODAY
-from harness.executors.kind import _download
+from harness.executors.kind import kind_release
 from harness.procedures import guarded
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from tests.support.paths import ROOT
 from tests.support.views import Cluster, healthy
 
@@ -54,7 +54,7 @@ def test_examined_releases_cause_no_warning(release: str) -> None:
 
 
 def test_default_clusters_run_examined_kubernetes() -> None:
-    assert max(TODAY.kubernetes, KIND_KUBERNETES[_download.VERSION]) <= kube_ovn_releases.NEWEST_KUBERNETES
+    assert max(TODAY.kubernetes, KIND_KUBERNETES[kind_release.VERSION]) <= kube_ovn_releases.NEWEST_KUBERNETES
 
 
 def test_manual_names_newest_examined_releases() -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from harness.cluster import Database, Node
 from harness.cluster.preflight import Check
-from harness.procedures.remedies import diagnose
+from harness.procedures.advice.search import diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report.status import IncompleteChange, build_status_report
 from tests.support.diagnosis_cases import POSITIVE_CASES, SIMILAR_CASES, Situation, moved, without_node

@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness import BadInput, ClusterSpec, NothingToDo, create_cluster, diagnose
 from harness.cluster import Database, DatabaseCopy, NodeFiles
-from harness.cluster.file_problem import FileProblem, FileState
+from harness.cluster.file_states import FileProblem, FileState
 from harness.procedures.recover import recover
 from harness.procedures.request import PlanRequest
 from harness.procedures.steps import SetAside

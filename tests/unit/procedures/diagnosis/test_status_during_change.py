@@ -12,7 +12,7 @@ from harness.cluster import CENTRAL
 from harness.cluster.spec import ClusterSpec
 from harness.procedures.request import PlanRequest, build_plan
 from harness.report.status import build_status_report
-from harness.report.text import headline
+from harness.report.status_text import headline
 from harness.runner import Runner
 
 

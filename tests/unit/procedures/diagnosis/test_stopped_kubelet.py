@@ -11,7 +11,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import NothingToDo, Refused
 from harness.pasted.reader import read_cluster
 from harness.pasted.transcript import Text
-from harness.procedures.remedies import build_plan_with_remedies
+from harness.procedures.advice.search import build_plan_with_remedies
 from harness.procedures.request import PlanRequest
 from harness.report.status import build_status_report
 from harness.tape import Tape

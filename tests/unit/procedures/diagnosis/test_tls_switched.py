@@ -12,9 +12,9 @@ from harness.cli.app import cli
 from harness.cluster import DATABASES
 from harness.cluster.raft_status import render
 from harness.procedures import guarded
+from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
 from harness.procedures.recover import recover
-from harness.procedures.remedies import diagnose
 from harness.procedures.repair import repair
 from tests.support.diagnosis_cases import NB, B, C, D, kicked, situation, with_tls
 from tests.support.messages import mentions

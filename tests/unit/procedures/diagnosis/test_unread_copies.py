@@ -9,7 +9,7 @@ import pytest
 from harness.cluster import CENTRAL, DATABASES, ClusterView, DatabaseCopy, NodeFiles
 from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, RunRecord
 from harness.procedures import diagnosis, guarded
-from harness.procedures.remedies import build_plan_with_remedies, diagnose
+from harness.procedures.advice.search import build_plan_with_remedies, diagnose
 from harness.procedures.request import PlanRequest, build_plan
 from tests.support.diagnosis_cases import give_up_files, kicked
 from tests.support.views import Cluster, healthy, names_of

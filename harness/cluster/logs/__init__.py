@@ -1,1 +1,0 @@
-"""The rating of log lines, pod messages and certificates."""

@@ -1,1 +1,0 @@
-"""The ports in nb, and their comparison with the Kubernetes objects that own them."""

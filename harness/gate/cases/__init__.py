@@ -1,1 +1,0 @@
-"""The selection and the order of the cases that the gate runs."""

@@ -1,0 +1,344 @@
+"""Run the cases of the gate's stages, and count their results."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import islice
+
+from harness.gate.baselines.inheritance import BaseRuns, has_lost_writes
+from harness.gate.cluster_matrix import ClusterVariant
+from harness.gate.exemptions import ExemptionCheck, find_pair_exemption
+from harness.gate.releases import OtherReleaseRun
+from harness.gate.result import (
+    FAULT_FREE_STAGES,
+    FailureMode,
+    GateResult,
+    PullRequestResult,
+    StageResult,
+    compute_metrics,
+    group_failures,
+    is_failed_run,
+)
+from harness.gate.schedule import CaseSchedule
+from harness.gate.settings import GateSettings
+from harness.gate.stages import Combination, GateStage, StageCase
+from harness.gate.subject import Subject
+from harness.rehearsal.case import Case
+from harness.rehearsal.receipt import INTERRUPTED
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.statistics import failure_key
+from harness.rehearsal.verdict import Verdict
+from harness.util.phrases import count_noun
+from harness.util.signals import Halted, allow_interruption
+
+StageRun = tuple[str, ClusterVariant, RunSummary]
+GateProgressCallback = Callable[[str, int, int], None]
+"""A progress callback, called after each run with the stage name and the total numbers of runs and failures."""
+
+
+class StageRunner:
+    """Runs the gate's stages for one procedure. A stage is a group of test cases, such as all runs with one fault.
+
+    ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
+    ``find_exemption`` is called for each failed run as it arrives, so that its control runs count toward the budget.
+    For a pull request, ``base`` repeats the failed runs.
+    """
+
+    def __init__(
+        self,
+        stages: Sequence[GateStage],
+        settings: GateSettings,
+        tell: GateProgressCallback,
+        began: float,
+        find_exemption: ExemptionCheck = find_pair_exemption,
+        *,
+        base: BaseRuns | None = None,
+    ) -> None:
+        self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
+        self._find_exemption, self._base = find_exemption, base
+        self._schedule = CaseSchedule(stages, settings.selection, settings.min_coverage, self._measure_used_budget)
+        self._pending: deque[StageCase] = deque()
+        self._lost: list[StageCase] = []
+        """The cases that were started, but have no result."""
+        self._covered: set[Combination] = set()
+        """The combinations in which a fault has had an effect."""
+        self._failed_count = 0
+        self._runs: list[StageRun] = []
+        self._exemptions: dict[tuple[str, Case], str] = {}
+        """The reason for each exempt run, by its stage and case."""
+        self._other_releases: tuple[OtherReleaseRun, ...] = ()
+        self._unrepeatable_count = 0
+        self._stop_reason = ""
+        self._base_differences: dict[Case, str] = {}
+        """The reason why each failed run of a pull request is new, or "" if it is inherited."""
+
+    @property
+    def all_runs(self) -> Sequence[StageRun]:
+        return self._runs
+
+    @property
+    def counted_runs(self) -> list[StageRun]:
+        """The runs that are not exempt."""
+        return [run for run in self._runs if not self._get_exemption(run)]
+
+    @property
+    def comparable_runs(self) -> list[StageRun]:
+        """The runs whose metrics may be compared with the baseline's.
+
+        An inherited run with random delays is omitted, because the base may have its failure with another seed.
+        """
+        return [run for run in self.counted_runs if run[2].case.seed is None or not self._is_inherited(run)]
+
+    @property
+    def _deciding_runs(self) -> list[StageRun]:
+        """The runs that are neither exempt nor inherited."""
+        return [run for run in self.counted_runs if not self._is_inherited(run)]
+
+    def run_cases(
+        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case] = ()
+    ) -> None:
+        """Execute all test cases with the function ``run``, and collect the results.
+
+        ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
+        A run that fails without a fault decides the verdict, so no further results are collected after it. Only
+        the first phase always finishes, because it shows which releases and hazards are affected. If it passes, the
+        cases ``other_releases`` follow, which cannot fail the gate.
+        """
+        if self._settings.pull_request is not None:
+            self._run_pull_request(run, other_releases)
+            return
+        for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
+            summaries = iter(run(map(self._submit, phase)))
+            decisions = map(self._add_result, summaries)
+            is_decided = any(list(decisions) if index == 0 else decisions)
+            if isinstance(summaries, Generator):
+                summaries.close()  # Stop the workers.
+            self._lost += self._pending
+            self._pending.clear()
+            if is_decided:
+                return
+            if self._lost:
+                break
+            if index == 0 and other_releases:
+                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
+        if not all(self._is_complete(stage) for stage in self._stages):
+            self._stop_reason = self._describe_limit()
+
+    def _run_pull_request(
+        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case]
+    ) -> None:
+        """Run whole phases, so that the results do not depend on the time or on the number of workers.
+
+        A failure does not end the list, because the reviewer must see all failures that an approval would accept.
+        """
+        schedule, uses_fixed_list = self._schedule, self._settings.uses_fixed_list
+        generate_phases = schedule.generate_fixed_phases if uses_fixed_list else schedule.generate_phases
+        seen_failures = set()
+        for index, phase in enumerate(generate_phases(self._covered)):
+            for summary in run(map(self._submit, phase)):
+                self._add_result(summary)
+                # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
+                if index > 0 and summary.has_failed and failure_key(summary) not in seen_failures:
+                    seen_failures.add(failure_key(summary))
+                    self._compare_with_base()
+            self._lost += [*self._pending, *islice(phase, 1)]  # After a timeout, `run` takes no further cases.
+            self._pending.clear()
+            self._compare_with_base()
+            if self._lost:
+                self._stop_reason = self._describe_limit()
+                return
+            if index == 0 and other_releases:
+                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
+        if not uses_fixed_list and not all(map(self._is_complete, self._stages)):
+            self._stop_reason = self._describe_limit()
+
+    def _compare_with_base(self) -> None:
+        failed = [run for run in _select_failed(self.counted_runs) if run[2].case not in self._base_differences]
+        if self._base is None or not failed:
+            return
+        self._base_differences |= self._base.classify_failures(
+            [summary for _, _, summary in failed],
+            [summary for _, _, summary in self._runs],
+            partial(self._settings.is_expired, self._started_at),
+        )
+        for stage, variant, summary in failed:
+            # Without the base's run, a slow runner would block a failure that a fast runner inherits.
+            if summary.case not in self._base_differences:
+                self._runs.remove((stage, variant, summary))
+                self._lost.append(StageCase(stage, variant, summary.case))
+
+    def _is_inherited(self, run: StageRun) -> bool:
+        return self._base_differences.get(run[2].case) == ""
+
+    def _submit(self, stage_case: StageCase) -> Case:
+        self._pending.append(stage_case)
+        return stage_case.case
+
+    def _add_result(self, summary: RunSummary) -> bool:
+        """Record ``summary``, and return whether it is a failure of a fault-free run on a healthy cluster."""
+        stage_case = self._pending.popleft()
+        while stage_case.case != summary.case:
+            self._lost.append(stage_case)
+            stage_case = self._pending.popleft()
+        stage_run = stage_case.stage, stage_case.variant, summary
+        try:
+            self._decide_exemption(stage_run)
+        except Halted:  # Without its control run, the run is neither a failure nor exempt.
+            self._lost.append(stage_case)
+            return False
+        self._runs.append(stage_run)
+        if stage_case.stage == "faults" and summary.verdict is not Verdict.VOID:
+            self._covered.add(stage_case.combination)
+        has_failed = is_failed_run(summary, stage_case.variant) and not self._get_exemption(stage_run)
+        if has_failed and not self._failed_count:
+            self._settings.on_first_failure(len(self._runs), summary)
+        self._failed_count += has_failed
+        self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
+        return stage_case.stage in FAULT_FREE_STAGES and has_failed
+
+    def _is_complete(self, stage: GateStage) -> bool:
+        return self._schedule.is_complete(stage.name) and all(lost.stage != stage.name for lost in self._lost)
+
+    def _describe_limit(self) -> str:
+        budget, runs = self._settings.budget, self._settings.runs
+        if self._lost and not self._settings.is_expired(self._started_at):
+            return f"{count_noun(len(self._lost), 'run')} had no result, because a worker was lost"
+        if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
+            return f"the time budget of {budget:g} s ran out"
+        if runs is not None and len(self._runs) > runs:
+            return f"--runs {runs} was reached, but each stage, release and hazard gets at least one run"
+        return f"--runs {runs} was reached"
+
+    def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
+        """Repeat the run that represents each failure with the function ``run``, and keep the new result.
+
+        A run with faults may have been forked from another run, whereas its replay command starts in a new lab.
+        """
+        repeated: set[Case] = set()
+        with suppress(Halted):
+            while not self._settings.should_stop():
+                reported = (failure.shortest_run for failure in group_failures(self._deciding_runs))
+                forked = next(
+                    (item for item in reported if item.case.planned_faults and item.case not in repeated), None
+                )
+                if forked is None:
+                    return
+                with allow_interruption():
+                    fresh = run(forked.case)
+                repeated.add(forked.case)
+                self._unrepeatable_count += fresh.verdict is not forked.verdict
+                for index, (stage, variant, summary) in enumerate(self._runs):
+                    if summary.case == forked.case:
+                        self._decide_exemption((stage, variant, fresh))
+                        self._runs[index] = stage, variant, fresh
+
+    def _decide_exemption(self, run: StageRun) -> None:
+        stage, _, summary = run
+        if summary.has_failed and summary.case.planned_faults:
+            with allow_interruption():
+                self._exemptions[stage, summary.case] = self._find_exemption(stage, summary)
+
+    def _get_exemption(self, run: StageRun) -> str:
+        stage, _, summary = run
+        return self._exemptions.get((stage, summary.case), "") if summary.has_failed else ""
+
+    def _measure_used_budget(self, started_runs: int) -> float:
+        """Return the used fraction of the time budget or of the run limit, whichever is larger."""
+        if self._settings.should_stop():
+            return 1.0
+        budget, runs = self._settings.budget, self._settings.runs
+        if self._settings.pull_request is not None:
+            budget = None  # The time must not select the cases.
+        used_time = (self._settings.clock() - self._started_at) / budget if budget else 0.0
+        return max(used_time, started_runs / runs if runs else 0.0)
+
+    def _summarize_stage(self, stage: GateStage) -> StageResult:
+        runs = [run for run in self._runs if run[0] == stage.name]
+        exempt = sum(bool(self._get_exemption(run)) for run in runs)
+        failed = sum(is_failed_run(summary, variant) for _, variant, summary in runs) - exempt
+        void = sum(summary.verdict is Verdict.VOID for _, _, summary in runs)
+        is_complete = self._is_complete(stage)
+        cpu = sum(summary.cpu for _, _, summary in runs)
+        inherited = sum(self._is_inherited(run) and is_failed_run(run[2], run[1]) for run in runs)
+        return StageResult(stage.name, stage.description, len(runs), failed, void, is_complete, cpu, exempt, inherited)
+
+    def _group_failures(self, runs: Iterable[StageRun]) -> tuple[FailureMode, ...]:
+        return tuple(
+            replace(failure, base_difference=self._base_differences.get(failure.shortest_run.case, ""))
+            for failure in group_failures(list(runs))
+        )
+
+    def _put_new_problem_first(self, run: StageRun) -> StageRun:
+        stage, variant, summary = run
+        if self._base is None or not self._base_differences.get(summary.case):
+            return run
+        return stage, variant, self._base.put_new_problem_first(summary)
+
+    def _summarize_pull_request(self) -> PullRequestResult | None:
+        if self._settings.pull_request is None:
+            return None
+        cases = [
+            (stage, str(variant), [*map(str, run.case.planned_faults)], run.case.seed, run.case.pace)
+            for stage, variant, run in self._runs
+        ]
+        return PullRequestResult(
+            cases_digest=hashlib.sha256(json.dumps(cases).encode()).hexdigest()[:16],
+            uses_fixed_list=self._settings.uses_fixed_list,
+            has_missing_runs=bool(self._lost),
+            has_lost_writes=any(has_lost_writes(summary) for _, _, summary in self.counted_runs),
+        )
+
+    def _group_exempt_runs(self) -> Iterator[FailureMode]:
+        """Yield the exempt runs, grouped by failure and by reason. Runs that end without quorum come first."""
+        groups: dict[tuple[bool, str], list[StageRun]] = {}
+        for run in self._runs:
+            if reason := self._get_exemption(run):
+                groups.setdefault((not run[2].ends_without_quorum, reason), []).append(run)
+        for (_, reason), runs in sorted(groups.items(), key=lambda group: group[0]):
+            yield from (replace(failure, exemption_reason=reason) for failure in group_failures(runs))
+
+    def result(self, subject: Subject, digest: str) -> GateResult:
+        """Summarize the runs as a :class:`GateResult`. The caller adds the lint findings."""
+        runs, counted, deciding = self._runs, self.counted_runs, self._deciding_runs
+        handovers = [summary.skipped_steps for _, _, summary in runs if summary.skipped_steps is not None]
+        tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
+        counts = self._schedule.combination_counts.values()
+        combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
+        is_interrupted = self._settings.should_stop()
+        return GateResult(
+            subject=subject,
+            digest=digest,
+            findings=(),
+            variants=tuple(dict.fromkeys(shape for _, shape, _ in runs)),
+            tested_variant_count=len({shape for _, shape, _ in runs}),
+            tested_releases=tuple(dict.fromkeys(versions.kube_ovn for versions in tested)),
+            tested_variants=tuple(dict.fromkeys(shape for _, shape, _ in runs if not shape.known_failure)),
+            other_releases=self._other_releases,
+            skipped_variants=(),
+            stages=tuple(map(self._summarize_stage, self._stages)),
+            failures=self._group_failures(map(self._put_new_problem_first, deciding)),
+            inherited_failures=self._group_failures(filter(self._is_inherited, runs)),
+            pull_request=self._summarize_pull_request(),
+            tolerated_failures=tuple(self._group_exempt_runs()),
+            metrics=compute_metrics(counted),
+            seconds=self._settings.clock() - self._started_at,
+            incomplete_reason=INTERRUPTED if is_interrupted else self._stop_reason,
+            is_interrupted=is_interrupted,
+            strict=self._settings.strict,
+            min_coverage=self._settings.min_coverage,
+            unrepeatable_runs=self._unrepeatable_count,
+            coverage=(len(self._covered), combinations),
+            selection=self._settings.selection,
+            handover_runs=len(handovers),
+            skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
+        )
+
+
+def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:
+    return [run for run in runs if is_failed_run(run[2], run[1])]

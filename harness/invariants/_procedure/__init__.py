@@ -1,1 +1,0 @@
-"""The properties P1 to P15, by subject. Start with ``quorum.py``. :mod:`harness.invariants.procedure` lists them."""

@@ -1,1 +1,0 @@
-"""Reading logs, pod messages and certificates from a real cluster."""

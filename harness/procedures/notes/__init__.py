@@ -1,1 +1,0 @@
-"""The notes of a plan, which describe the work that it leaves to the operator."""

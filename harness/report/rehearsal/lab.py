@@ -1,0 +1,95 @@
+"""Describe the lab that a verdict is based on: its input files, its releases, and the problems that it did not copy.
+
+A report warns about the releases that were not examined, and about the problems of the user's cluster that the lab does
+not have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import datetime
+
+from harness.cluster import Versions
+from harness.cluster.kube_ovn_releases import parse_release
+from harness.cluster.running_releases import describe_unexamined, find_unexamined
+from harness.cluster.spec import ClusterSpec
+from harness.report.rehearsal.brief import Remark
+from harness.util.phrases import join_names
+from harness.util.quoting import clean
+
+UNCOPIED_LABEL = "not copied to the lab"
+
+
+@dataclass(frozen=True, slots=True)
+class LabOrigin:
+    """The age and the gaps of the files that a lab was modeled on.
+
+    Attributes:
+        collected_at: The time at which the newest cluster file was collected, or None if no file records it.
+        assumptions: One sentence for each value that was assumed because the files lack it.
+        is_stated: Whether ovnswap.toml supplied the lab's defaults.
+    """
+
+    collected_at: datetime | None = None
+    assumptions: tuple[str, ...] = ()
+    is_stated: bool = False
+
+
+UNKNOWN_ORIGIN = LabOrigin()
+
+
+def list_release_remarks(versions: Collection[Versions], *, is_emulated: bool = False) -> list[Remark]:
+    """Return the ``tested`` remark and the warning, if any. Return no remarks if ``versions`` is empty.
+
+    Set ``is_emulated`` if real pods ran the offline image, which could otherwise be mistaken for Kube-OVN.
+    """
+    if not versions:
+        return []
+    ordered = sorted(versions, key=lambda entry: (parse_release(entry.kube_ovn), entry.kube_ovn, entry.kubernetes))
+    kube_ovn = dict.fromkeys(entry.kube_ovn or "unknown" for entry in ordered)
+    kubernetes = [_format_kubernetes(release) for release in sorted({entry.kubernetes for entry in versions})]
+    product = "emulated Kube-OVN" if is_emulated else "Kube-OVN"
+    remarks = [Remark("tested", f"{product} {join_names(kube_ovn)}; Kubernetes {join_names(kubernetes)}")]
+    if unexamined := describe_unexamined(ordered):
+        remarks.append(Remark("warning", unexamined, f"not examined: {join_names(find_unexamined(ordered))}"))
+    return remarks
+
+
+def format_releases(versions: Collection[Versions], *, is_emulated: bool = False) -> list[str]:
+    """Return one unabbreviated line for each remark of :func:`list_release_remarks`."""
+    remarks = list_release_remarks(versions, is_emulated=is_emulated)
+    return [f"{remark.label}: {clean(remark.text)}" for remark in remarks]
+
+
+def serialize_releases(versions: Versions | None) -> dict[str, object]:
+    """Return the JSON fields for the releases of a lab. ``versions`` is None if no lab was created."""
+    if versions is None:
+        return {"releases": None, "unexamined": None}
+    return {
+        "releases": {"kubernetes": _format_kubernetes(versions.kubernetes), "kubeOvn": versions.kube_ovn},
+        "unexamined": describe_unexamined([versions]) or None,
+    }
+
+
+def _format_kubernetes(release: tuple[int, int]) -> str:
+    return ".".join(map(str, release))
+
+
+def describe_uncopied(spec: ClusterSpec) -> list[str]:
+    return [clean(f"{finding}: {description}") for finding, description in spec.uncopied_problems]
+
+
+def list_uncopied_remarks(spec: ClusterSpec) -> list[Remark]:
+    return [
+        Remark("warning", clean(f"{UNCOPIED_LABEL}: {finding}: {description}"), f"{UNCOPIED_LABEL}: {finding}")
+        for finding, description in spec.uncopied_problems
+    ]
+
+
+def format_uncopied(spec: ClusterSpec) -> list[str]:
+    return [f"{remark.label}: {remark.text}" for remark in list_uncopied_remarks(spec)]
+
+
+def serialize_uncopied(spec: ClusterSpec) -> dict[str, object]:
+    return {"notCopied": [{"id": finding, "seen": description} for finding, description in spec.uncopied_problems]}

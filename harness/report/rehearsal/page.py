@@ -1,0 +1,563 @@
+"""Build the HTML report of a rehearsal, in the order in which a change board reads it.
+
+The verdict, the worst stalls and the exempt runs come first, and then the cluster's identity and a grid of all results.
+The measurements, the plan, the rollback and the other risks follow. The details of the test and the timelines are last.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from datetime import UTC, datetime
+
+from harness import __version__
+from harness.cluster import DATABASES, ClusterView
+from harness.cluster.preflight import WARN
+from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.runs.recording import Recording
+from harness.procedures.plan import ClusterFingerprint, Plan
+from harness.procedures.request import build_plan
+from harness.procedures.steps import Backup, RunCommand, Step
+from harness.rehearsal import single_run
+from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.case import PlannedFault
+from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
+from harness.rehearsal.lab_setup import open_lab
+from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
+from harness.rehearsal.statistics import WORST_FIRST, CellResults, WorstValue
+from harness.rehearsal.verdict import Verdict
+from harness.report.page import DisplayedRecording, Page, ReportRun, Table
+from harness.report.page.document import Grid, GridCell, GridRow, PageSection
+from harness.report.plan_impact import format_rollback, format_workload_impact
+from harness.report.plan_text import format_ranges, format_tolerance
+from harness.report.rehearsal.exposure import exposure_facts
+from harness.report.rehearsal.lab import UNCOPIED_LABEL, UNKNOWN_ORIGIN, LabOrigin, describe_uncopied
+from harness.report.rehearsal.stalls import (
+    ENDED_BY_RERUN,
+    STALL_EFFECT,
+    StallRow,
+    describe_exempt_runs,
+    describe_step,
+    format_stall,
+    list_stall_rows,
+    name_faults,
+)
+from harness.report.rehearsal.text import (
+    METRIC_NAMES,
+    VERDICT_NAMES,
+    conclusion_lines,
+    describe_coverage,
+    describe_gaps,
+    find_worst_failure,
+    group_by_fault_type,
+    replay_command,
+    short_verdict_line,
+    stall_replay_command,
+    step_rows,
+    subject,
+)
+from harness.report.status_text import describe_checks
+from harness.report.switch_text import format_switch_facts
+from harness.report.wording import format_violation
+from harness.util.durations import format_clock_with_hours, format_minutes, format_seconds
+from harness.util.files import display_name
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
+
+_UNKNOWN = "unknown"
+
+_LONG_STALL_SECONDS = 10
+_VERY_LONG_STALL_SECONDS = 60
+_MAX_SHOWN_SECONDS = 999
+"""The longest stall whose digits fit in a cell. A longer stall is shown in minutes."""
+
+_DONE = GridCell("done", "2", "done, with the longest write stall in seconds")
+_LONG_STALL = GridCell("long-stall", "25", f"done, stall of {_LONG_STALL_SECONDS} s or more")
+_VERY_LONG_STALL = GridCell("very-long-stall", "90", f"done, stall of {_VERY_LONG_STALL_SECONDS} s or more")
+_OTHER_OUTCOMES = {
+    Verdict.UNSAFE: GridCell("unsafe", "✕", "failed: unsafe"),
+    Verdict.STUCK: GridCell("stuck", "S", "failed: stuck"),
+    Verdict.LAID: GridCell("exempt", "E", "exempt: the fault alone breaks the cluster"),
+    Verdict.REFUSED: GridCell("refused", "R", "refused: stopped safely"),
+    Verdict.VOID: GridCell("no-effect", "–", "the fault had no effect"),
+}
+_NOT_TRIED = GridCell("not-tried", "?", "not tried")
+_NOT_APPLICABLE = GridCell("not-applicable", "", "does not apply to the step")
+
+OUTCOME_NAMES = VERDICT_NAMES | {Verdict.LAID: "exempt"}
+_OUTCOME_MEANINGS = {
+    Verdict.DONE: "The change finished, and the cluster is healthy.",
+    Verdict.REFUSED: "The procedure stopped safely and gave a reason. The change did not finish.",
+    Verdict.VOID: "The fault changed nothing, so the run provides no evidence.",
+    Verdict.LAID: "The fault broke the cluster, as it does without the procedure. The run neither passed nor failed.",
+    Verdict.STUCK: "The run failed, because the cluster is not healthy at the end or work was left undone.",
+    Verdict.UNSAFE: "The run failed, because it violated a safety property, for example by losing data or quorum.",
+}
+_ROLE_NAMES = {
+    "leaver": "the old node",
+    "newcomer": "the new node",
+    "first": "the first node in NODE_IPS",
+    "nb-leader": "the nb leader",
+    "sb-leader": "the sb leader",
+    "nb-follower": "an nb follower",
+    "sb-follower": "an sb follower",
+}
+
+_HEADINGS = ("step", "title", "takes", "failures tolerated", "fault types tried")
+_LEGEND = (
+    '"Takes" is minutes and seconds in the simulated run without faults. "Failures tolerated" is the forecast number '
+    "of server failures that nb/sb can survive (worst case > at the end of the step). The forecast is cautious, "
+    "so it can be lower than in the simulated run, which determines the exposure below."
+)
+
+_EXPOSURE_LABELS = {"cost": "cost of a failure", "members": "how to avoid the exposure"}
+
+
+def rehearsal_page(
+    rehearsal: Rehearsal,
+    recordings: Sequence[Recording],
+    steps: Sequence[Step] = (),
+    baseline: Recording | None = None,
+    *,
+    fault_free: RunSummary | None = None,
+    origin: LabOrigin = UNKNOWN_ORIGIN,
+) -> Page:
+    """Return the HTML report of the rehearsal result ``rehearsal``.
+
+    Args:
+        recordings: The timelines of the first failures.
+        steps: The steps to list. By default, they are taken from the rehearsed plan.
+        baseline: The timeline of the fault-free run.
+        fault_free: The result of that run. If it is missing, the run is simulated again.
+        origin: The collection time and the assumptions of the input files.
+    """
+    with closing(open_lab(rehearsal.case)) as lab:
+        view = lab.view()
+        plan = build_plan(rehearsal.case.request, view, lab.files)
+    if steps:
+        plan = replace(plan, steps=tuple(steps))
+    fault_free = fault_free or single_run.run(rehearsal.case)
+    runs = list(_failure_runs(rehearsal, recordings))
+    if baseline is not None:
+        # The timeline of a successful recovery also shows an outage, so only the verdict decides whether it failed.
+        heading = fault_free.verdict.value, "wrong" if fault_free.has_failed else "good"
+        shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options), heading)
+        runs.append(ReportRun("Baseline run without faults", (shown,)))
+    other_failures = _other_failures_table(rehearsal, len(recordings))
+    worst = find_worst_failure(rehearsal)
+    return Page(
+        title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.request.procedure} procedure",
+        verdict=rehearsal.verdict,
+        summary=short_verdict_line(rehearsal).removeprefix("verdict: ").removeprefix(f"{rehearsal.verdict}: "),
+        conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),
+        replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
+        facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
+        tables=(other_failures,) if other_failures.rows else (),
+        runs=tuple(runs),
+        backend=rehearsal.backend,
+        grid=build_grid(rehearsal, plan.steps, fails_without_faults=fault_free.has_failed),
+        highlights=tuple(build_summary_sections(replace(rehearsal, fault_free_stall=max(fault_free.stalls)))),
+        sections=(
+            build_results_section(rehearsal, fault_free),
+            build_plan_section(rehearsal, plan, view, baseline),
+            build_rollback_section(plan, view, fault_free),
+            build_risks_section(rehearsal, plan),
+            build_faults_section(rehearsal),
+        ),
+    )
+
+
+def _cluster_facts(rehearsal: Rehearsal, view: ClusterView, origin: LabOrigin) -> Iterator[tuple[str, str]]:
+    """Yield the facts that identify the rehearsed cluster and plan. ``view`` shows the lab."""
+    spec, files = rehearsal.case.spec, rehearsal.options.cluster_files
+    if files:
+        yield "cluster", clean(f"a copy of the cluster in {', '.join(map(display_name, files))}")
+        yield "collected", _UNKNOWN if origin.collected_at is None else _format_date(origin.collected_at)
+    else:
+        cluster = "an example cluster with the settings in ovnswap.toml" if origin.is_stated else "an example cluster"
+        yield "cluster", f"{cluster} (pass a cluster file to rehearse on a copy of your cluster)"
+    yield "rehearsed", _format_date(datetime.now(UTC))
+    yield "plan digest", rehearsal.digest
+    # A lab invents the IDs that its input lacks. They must not be presented as those of the real cluster.
+    cluster_ids = ClusterFingerprint.from_view(view).clusters if spec.files else dict(spec.clusters)
+    for database in DATABASES if files else ():
+        yield f"{database} cluster ID", cluster_ids.get(database.value, _UNKNOWN)
+    members = list(zip(spec.node_names(), spec.addresses(), strict=True))[: spec.members]
+    yield "members before the change", clean(", ".join(f"{name} ({address})" for name, address in members))
+    problems = [f"{node} is down" for node in spec.down] + [f"{fault} on {node}" for fault, node in spec.begin]
+    if problems:
+        yield "problems before the change", clean(", ".join(problems))
+    if uncopied := describe_uncopied(spec):
+        yield UNCOPIED_LABEL, "; ".join(uncopied)
+
+
+def _release_facts(rehearsal: Rehearsal, origin: LabOrigin) -> Iterator[tuple[str, str]]:
+    """Yield the tested releases, and the values that had to be assumed, which may include some of them."""
+    versions = rehearsal.case.spec.versions
+    yield "Kubernetes", ".".join(map(str, versions.kubernetes))
+    yield "Kube-OVN", clean(versions.kube_ovn)
+    yield "OVS", clean(versions.ovs) if rehearsal.backend == "sim" else "as installed on the test machine"
+    yield "ovnswap", __version__
+    if origin.assumptions:
+        yield "assumed (not in the input)", clean("; ".join(origin.assumptions))
+
+
+def _format_date(moment: datetime) -> str:
+    return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iterator[ReportRun]:
+    for group, recording in zip(rehearsal.tally.failures, recordings, strict=False):
+        fault_counts = ", ".join(f"{name} {count}" for name, count in group.fault_counts.most_common())
+        times = "once" if group.count == 1 else f"{group.count} times"
+        replay = replay_command(group.shortest_run.case, rehearsal.options)
+        yield ReportRun(
+            f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
+            (DisplayedRecording(recording, rehearsal.where, replay),),
+            f"{times} ({fault_counts})" + (f"; OVS bug: {group.ovs_bug}" if group.ovs_bug else ""),
+        )
+
+
+def _other_failures_table(rehearsal: Rehearsal, recorded_count: int) -> Table:
+    """Return a table of the failures after the first ``recorded_count``, which are the ones with a timeline."""
+    rows = tuple(
+        (failure.verdict.value, str(failure.count), clean(failure.example))
+        for failure in rehearsal.tally.failures[recorded_count:]
+    )
+    return Table("Failures without a timeline", ("outcome", "runs", "description"), rows, frozenset(range(len(rows))))
+
+
+def build_summary_sections(rehearsal: Rehearsal) -> Iterator[PageSection]:
+    """Yield the section with the worst stalls, and the one with the exempt runs if there are any."""
+    yield _build_stalls_section(rehearsal)
+    if rehearsal.tally.exempt_runs:
+        yield _build_exempt_section(rehearsal)
+
+
+def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
+    rows = list_stall_rows(rehearsal)
+    note = f"{STALL_EFFECT.capitalize()}. These times are from the lab, and real pods can take longer to restart."
+    if rehearsal.tally.exempt_runs:
+        note += " They do not count the exempt runs below."
+    if rehearsal.backend != "sim":
+        note += " The times without a fault and without a change in progress are simulated."
+    headings = ("case", "longest wait", "same fault on an idle cluster (worst member)", "fault", "injected at")
+    long_rows = frozenset(index for index, row in enumerate(rows) if row.is_long)
+    table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), long_rows, note)
+    commands = tuple(
+        (f"Replay command for {name_faults(row.stall)}", stall_replay_command(rehearsal, row.stall.case))
+        for row in rows
+        if row.stall.case.planned_faults
+    )
+    return PageSection("How long new pods may wait for a network", tables=(table,), commands=commands)
+
+
+def _format_cells(rehearsal: Rehearsal, row: StallRow) -> tuple[str, ...]:
+    wait = format_stall(row.stall)
+    if row.stall.needs_repair:
+        wait += f" (the lab ended it after {row.stall.seconds:,.0f} s)"
+    elif row.stall.needs_rerun:
+        wait += f" ({ENDED_BY_RERUN})"
+    idle = "-" if row.idle is None else format_stall(row.idle)
+    planned_faults = row.stall.case.planned_faults
+    faults = "; ".join(map(describe_planned_fault, planned_faults))
+    steps = "; ".join(describe_step(rehearsal, fault) for fault in planned_faults)
+    return row.condition, wait, idle, faults or "-", steps or "-"
+
+
+def _build_exempt_section(rehearsal: Rehearsal) -> PageSection:
+    rows, commands = [], []
+    for number, failure in enumerate(rehearsal.tally.attributed_failures, start=1):
+        names = dict.fromkeys(name for key in failure.fault_counts for name in key.split(", "))
+        faults = "; ".join(f"{name} ({describe_fault(name)})" for name in names)
+        damage = format_violation(failure.shortest_run.reasons[1])  # The first reason is the exemption.
+        rows.append((str(failure.count), faults, damage, clean(failure.attribution_reason)))
+        command = replay_command(failure.shortest_run.case, rehearsal.options, rehearsal.backend)
+        commands.append((f"Replay the example in row {number}", command))
+    note = "The plan does not protect against these faults. The waits above leave out these runs."
+    table = Table("", ("runs", "faults", "example of the damage", "why they are exempt"), tuple(rows), note=note)
+    return PageSection("Remaining risks: exempt runs", tables=(table,), commands=tuple(commands), folds_commands=True)
+
+
+def build_grid(rehearsal: Rehearsal, steps: Sequence[Step], *, fails_without_faults: bool = False) -> Grid:
+    """Return the grid for the plan ``steps``. Default fault types that were not selected appear as not tried."""
+    faults = [fault for name, fault in SELECTABLE_FAULTS.items() if name in FAULTS or name in rehearsal.fault_names]
+    on_nodes = [fault for fault in faults if fault.faults]
+    others = [fault for fault in faults if not fault.faults]
+    rows = tuple(_build_row(rehearsal, number, step, on_nodes + others) for number, step in enumerate(steps, start=1))
+    groups = (
+        ("faults on a node", tuple(fault.name for fault in on_nodes)),
+        ("operator faults and interference", tuple(fault.name for fault in others)),
+    )
+    legend = [_OTHER_OUTCOMES[verdict] for verdict in WORST_FIRST if verdict not in (Verdict.DONE, Verdict.VOID)]
+    legend += [_DONE, _LONG_STALL, _VERY_LONG_STALL, _OTHER_OUTCOMES[Verdict.VOID], _NOT_TRIED]
+    if any(_NOT_APPLICABLE in row.cells for row in rows):
+        legend.append(_NOT_APPLICABLE)
+    note = _describe_grid(rehearsal)
+    if fails_without_faults:
+        note += " The plan fails even without faults, so a failure in a cell may not be due to its fault."
+    return Grid(groups, rows, tuple(legend), note)
+
+
+def _describe_grid(rehearsal: Rehearsal) -> str:
+    note = "Each cell shows the worst of its runs."
+    if rehearsal.tally.runs < rehearsal.total:
+        note += f" The grid covers {rehearsal.tally.runs:,} of {rehearsal.total:,} runs, and the others can be worse."
+    if rehearsal.pairs:
+        note += " Each run has two faults and counts in the cells of both, even if only one caused its result."
+    if rehearsal.backend != "sim":
+        note += " The timing of real servers varies, so a replay can have a different result."
+    return note
+
+
+def _build_row(rehearsal: Rehearsal, number: int, step: Step, faults: Sequence[NamedFault]) -> GridRow:
+    cells, ranked = [], []
+    for fault in faults:
+        results = rehearsal.tally.by_cell.get((number, fault.name))
+        if results is not None:
+            cells.append(_build_cell(rehearsal, results))
+            ranked.append((results.worst.rank, cells[-1]))
+        elif (fault in COMMAND_FAULTS and not isinstance(step, RunCommand)) or (
+            fault in MISCONFIGURATIONS and number > 1
+        ):
+            cells.append(_NOT_APPLICABLE)
+        else:
+            cells.append(_NOT_TRIED)
+    worst = min(ranked, key=lambda entry: entry[0])[1] if ranked else None
+    return GridRow(number, clean(step.title), tuple(cells), worst)
+
+
+def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
+    worst = results.worst
+    result = OUTCOME_NAMES[worst.verdict]
+    details = [f"Fault: {describe_planned_fault(fault)}" for fault in worst.case.planned_faults]
+    if worst.verdict is not Verdict.VOID:
+        result += f", write stall {format_seconds(worst.stall)}"
+        if worst.reason:
+            details.append(f"Reason: {format_violation(str(worst.reason))}")
+    if results.verdicts.total() > 1:
+        details.append(_describe_runs(results))
+    symbol = _mark_stall(worst.stall) if worst.verdict is Verdict.DONE else _OTHER_OUTCOMES[worst.verdict]
+    replay = replay_command(worst.case, rehearsal.options, rehearsal.backend)
+    return replace(symbol, result=result, details=tuple(details), replay=replay)
+
+
+def _describe_runs(results: CellResults) -> str:
+    verdicts = results.verdicts
+    counts = ", ".join(
+        f"{verdicts[verdict]:,} {OUTCOME_NAMES[verdict]}" for verdict in WORST_FIRST if verdicts[verdict]
+    )
+    text = f"Worst of {count_noun(verdicts.total(), 'run')}: {counts}."
+    if results.longest_stall > results.worst.stall:
+        text += f" The longest write stall among them is {format_seconds(results.longest_stall)}."
+    return text
+
+
+def _mark_stall(stall: float) -> GridCell:
+    """Return the style and the mark of a run that finished the change with a write stall of ``stall`` seconds."""
+    seconds = round(stall)
+    if seconds > _MAX_SHOWN_SECONDS:
+        return replace(_VERY_LONG_STALL, mark=f"{seconds / 60:.0f}m")
+    if seconds >= _VERY_LONG_STALL_SECONDS:
+        return replace(_VERY_LONG_STALL, mark=str(seconds))
+    return replace(_LONG_STALL if seconds >= _LONG_STALL_SECONDS else _DONE, mark=str(seconds))
+
+
+def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageSection:
+    """Return the section that compares the fault-free run with the worst cases, and counts the runs by outcome."""
+    tally = rehearsal.tally
+    baseline = {"stall": max(fault_free.stalls), "tolerance 0": fault_free.at_zero, "no quorum": fault_free.without}
+    rows = tuple(
+        (METRIC_NAMES[metric], format_seconds(seconds), *_worst_case_cells(tally.worst.get(metric)))
+        for metric, seconds in baseline.items()
+    )
+    worst_heading = "worst case with two faults" if rehearsal.pairs else "worst case with one fault"
+    headings = ("measurement", "without faults", worst_heading, "fault in the worst case")
+    source = "All times are simulated."
+    if rehearsal.backend != "sim":
+        source = "The times without faults are simulated. The worst cases were measured on real database servers."
+    note = (
+        f"{source} Each worst case is the longest time in the runs below. It depends on how long the fault lasts, "
+        f"and on the simulated operator, who waits {RETRY_DELAY:.0f} s before each retry."
+    )
+    if "node-loss" in rehearsal.fault_names:
+        note += " The lab restores a lost node before the second attempt, so a real outage can last longer."
+    if rehearsal.exposure is not None and rehearsal.exposure.is_permanent:
+        note += " Fault tolerance does not return after this change, so that time is counted until each run ends."
+    if tally.exempt_runs:
+        note += f" The worst cases leave out {count_noun(tally.exempt_runs, 'exempt run')}."
+    tables = Table("Effect on the databases", headings, rows, note=note), _runs_table(rehearsal)
+    return PageSection("Results", points=(_describe_fault_free_run(fault_free),), tables=tables)
+
+
+def _describe_fault_free_run(run: RunSummary) -> str:
+    if run.verdict is Verdict.DONE:
+        return "Without faults, the change finished and left a healthy cluster."
+    reason = f": {format_violation(run.reasons[0])}" if run.reasons else "."
+    return f"Even without faults, the run ended {OUTCOME_NAMES[run.verdict]}{reason}"
+
+
+def _worst_case_cells(worst: WorstValue | None) -> tuple[str, str]:
+    """Return the worst value of a metric, and the faults of the run that had it."""
+    if worst is None:
+        return "not measured", "-"
+    faults = "; ".join(map(describe_planned_fault, worst.case.planned_faults))
+    return format_seconds(worst.seconds), faults if faults and worst.seconds else "-"
+
+
+def describe_planned_fault(fault: PlannedFault) -> str:
+    target = f" on {_ROLE_NAMES.get(fault.node, fault.node)}" if fault.node else ""
+    return clean(f"{fault.fault_name}{target} at step {fault.step} ({describe_fault(fault.fault_name)})")
+
+
+def describe_fault(name: str) -> str:
+    return SELECTABLE_FAULTS[name].description if name in SELECTABLE_FAULTS else "no fault"
+
+
+def _runs_table(rehearsal: Rehearsal) -> Table:
+    tally = rehearsal.tally
+    outcomes = [verdict for verdict in Verdict if tally.verdicts[verdict]]
+    rows = [
+        (OUTCOME_NAMES[outcome], f"{tally.verdicts[outcome]:,}", _OUTCOME_MEANINGS[outcome]) for outcome in outcomes
+    ]
+    total = f"The full rehearsal of the selected fault types has {count_noun(rehearsal.total, 'run')}."
+    if rehearsal.stopped:
+        total += f" This one stopped early ({clean(rehearsal.stopped)})."
+    rows.append(("total", f"{tally.runs:,}", total))
+    failed = frozenset(index for index, outcome in enumerate(outcomes) if outcome in (Verdict.STUCK, Verdict.UNSAFE))
+    return Table("Runs with faults", ("outcome", "runs", "meaning"), tuple(rows), failed)
+
+
+def build_faults_section(rehearsal: Rehearsal) -> PageSection:
+    """Return the section that explains each fault type, gives its outcomes, and shows how to repeat the rehearsal."""
+    case = rehearsal.case
+    facts = (
+        ("environment", clean(rehearsal.where)),
+        ("coverage", describe_coverage(rehearsal.tally, rehearsal.cells)),
+        ("seed", "none (default schedule)" if case.seed is None else str(case.seed)),
+    )
+    table = _faults_table(rehearsal)
+    command = rehearsal.options.command_line or replay_command(case, rehearsal.options)
+    return PageSection("Test details", facts=facts, tables=(table,) if table.rows else (), replay=command)
+
+
+def _faults_table(rehearsal: Rehearsal) -> Table:
+    counts_by_fault, stalls = group_by_fault_type(rehearsal.tally)
+    outcomes = [verdict for verdict in Verdict if rehearsal.tally.verdicts[verdict]]
+    rows, bad = list[tuple[str, ...]](), set[int]()
+    for name in sorted(counts_by_fault):
+        counts = counts_by_fault[name]
+        if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
+            bad.add(len(rows))
+        cells = (str(counts[outcome] or "-") for outcome in outcomes)
+        rows.append((name, describe_fault(name), *cells, *map(format_seconds, stalls[name])))
+    names = (OUTCOME_NAMES[outcome] for outcome in outcomes)
+    headings = ("fault", "what happens", *names, "longest nb stall", "longest sb stall")
+    notes = ["Each run is counted in the rows of both its faults."] if rehearsal.pairs else []
+    if rehearsal.tally.exempt_runs:
+        notes.append("The stalls in this table include the exempt runs.")
+    return Table("Outcomes by fault type", headings, tuple(rows), frozenset(bad), " ".join(notes))
+
+
+def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> PageSection:
+    """Return the section that lists the steps. ``view`` shows the lab, and ``baseline`` is the fault-free run."""
+    seconds = _measure_steps(baseline)
+    summary = f"The plan has {count_noun(len(plan.steps), 'step')}."
+    if seconds and len(seconds) == len(plan.steps):
+        summary += (
+            f" Without faults, it takes about {format_minutes(sum(seconds.values()))} in the simulator."
+            " It can take longer on a real cluster, especially with many nodes."
+        )
+    rows, without_quorum = list[tuple[str, ...]](), set[int]()
+    for index, (forecast, cells) in enumerate(zip(plan.forecast(view), step_rows(rehearsal, plan.steps), strict=True)):
+        number, tried, title = cells
+        takes = format_clock_with_hours(seconds[index + 1]) if index + 1 in seconds else "-"
+        rows.append((number, title, takes, format_tolerance(forecast), tried))
+        if min(*forecast.during.values(), *forecast.after.values()) < 0:
+            without_quorum.add(index)
+    table = Table("Steps of the plan", _HEADINGS, tuple(rows), frozenset(without_quorum), _LEGEND)
+    points = [summary]
+    # Other procedures may restart the clients in ways whose impact has not been measured.
+    if plan.procedure == ProcedureName.GUARDED:
+        # The lab may have fewer nodes than the real cluster, so do not give their number.
+        points += format_workload_impact(plan, view, counts_nodes=False)
+    return PageSection("Plan", points=tuple(map(clean, points)), tables=(table,))
+
+
+def _measure_steps(baseline: Recording | None) -> dict[int, float]:
+    """Return the duration of each step that succeeded in the first attempt of ``baseline``, by step number."""
+    if baseline is None or not baseline.attempts:
+        return {}
+    return {
+        step.number: step.ended - step.started
+        for step in baseline.attempts[0].steps
+        if step.ended is not None and step.outcome in ("done", "skipped")
+    }
+
+
+def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
+    """Return the section that explains how to stop or undo the change. ``view`` shows the lab."""
+    rows = enumerate(plan.forecast(view), start=1)
+    unsafe = [number for number, row in rows if not row.is_safe_point or min(row.after.values()) < 0]
+    exceptions = f" except {format_ranges(unsafe)}" if unsafe else ""
+    stop = f"The change can be stopped after any step{exceptions}."
+    if fault_free.has_failed:
+        stop = "The plan fails even without faults, so stopping it may not be safe. A rollback requires quorum."
+    points = [stop, *format_rollback(plan)]
+    if not any(isinstance(step, Backup) for step in plan.steps):
+        points.append("The plan has no backup step. Run `ovnswap backup` before the change.")
+    points += [
+        "`ovnswap abort` and `ovnswap resume` require a run that was started with `ovnswap apply`.",
+        "An exported script or runbook states its own rollback for each step.",
+        "The rehearsal did not test the rollback.",
+    ]
+    return PageSection("Rollback", points=tuple(map(clean, points)))
+
+
+def build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
+    """Return the section with the exposure, the faults that do damage, and the limits of the rehearsal."""
+    risks = (*_measured_risks(rehearsal), *_plan_risks(plan), *_untested_risks(rehearsal))
+    table = Table("", ("risk", "description"), tuple((label, clean(text)) for label, text in risks))
+    return PageSection("Remaining risks", tables=(table,))
+
+
+def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
+    tally = rehearsal.tally
+    for label, text in exposure_facts(rehearsal.exposure, tally.exposure_cost):
+        yield _EXPOSURE_LABELS.get(label, label), f"{text[0].upper()}{text[1:]}."
+    for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers):
+        yield label, f"{text}."
+    if tally.passed_with_quorum_loss:
+        runs = count_noun(tally.passed_with_quorum_loss, "run")
+        yield "quorum loss", f"The fault caused quorum loss in {runs} that passed. Writes stop until quorum returns."
+    if refused := tally.verdicts[Verdict.REFUSED]:
+        runs = count_noun(refused, "run")
+        yield "unfinished change", f"The procedure stopped safely in {runs}. An operator must then finish the change."
+    if tally.exempt_runs:
+        runs = count_noun(tally.exempt_runs, "run")
+        yield "exempt runs", f"The fault broke the cluster in {runs}. The plan does not protect against these faults."
+
+
+def _plan_risks(plan: Plan) -> Iterator[tuple[str, str]]:
+    for verdict, message, _ in describe_checks(plan.checks):
+        if verdict == WARN:
+            yield "preflight warning", message
+    for note in plan.notes:
+        yield "note on the plan", note
+
+
+def _untested_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
+    if gaps := describe_gaps(rehearsal):
+        coverage = describe_coverage(rehearsal.tally, rehearsal.cells)
+        yield "incomplete coverage", f"{gaps[0].upper()}{gaps[1:]}. The runs covered {coverage}."
+    elif rehearsal.stopped:
+        runs = f"{rehearsal.tally.runs:,} of {count_noun(rehearsal.total, 'run')}"
+        yield "incomplete coverage", f"The rehearsal stopped after {runs}."
+    limit = "two faults" if rehearsal.pairs else "one fault"
+    simulated = "Kubernetes and the database servers were" if rehearsal.backend == "sim" else "Kubernetes was"
+    yield "not tested", f"No run had more than {limit}. {simulated} simulated, and the lab has no pod traffic."
+    yield (
+        "later changes",
+        "This report does not cover later changes to the cluster. Run ovnswap check just before the change.",
+    )

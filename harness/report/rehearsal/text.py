@@ -1,0 +1,538 @@
+"""Format the results and the steps of a rehearsal as text."""
+
+from __future__ import annotations
+
+import heapq
+import shlex
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import groupby
+
+from harness.cluster.procedure_names import ProcedureName
+from harness.cluster.runs.events import IMPACT_EVENTS, Event, EventKind
+from harness.cluster.spec import ClusterSpec
+from harness.invariants import rate_damage
+from harness.invariants.base import Damage
+from harness.procedures.steps import Step
+from harness.rehearsal.campaign import MAX_TRACED_FAILURES, Rehearsal, RehearsalCases, RehearsalRequest, ReplayArguments
+from harness.rehearsal.case import Case
+from harness.rehearsal.faults import catalogue
+from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE
+from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.statistics import FailureGroup, RehearsalTally
+from harness.rehearsal.verdict import Verdict
+from harness.report.layout import align_columns
+from harness.report.rehearsal.brief import (
+    WIDTH,
+    Remark,
+    describe_cause,
+    format_remarks,
+    list_disruptions,
+    list_omissions,
+)
+from harness.report.rehearsal.exposure import exposure_lines, summarize_exposure
+from harness.report.rehearsal.lab import format_releases, format_uncopied, list_release_remarks, list_uncopied_remarks
+from harness.report.rehearsal.stalls import (
+    describe_exempt_runs,
+    format_stall,
+    list_stall_warnings,
+    name_faults,
+    stall_lines,
+)
+from harness.report.switch_text import format_switch_facts
+from harness.report.wording import INCONCLUSIVE_OUTCOME, format_count
+from harness.util import compiled
+from harness.util.durations import format_rough_duration
+from harness.util.quoting import clean
+
+DEFAULT_LAB = ClusterSpec(members=3, spares=1)
+"""The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit sizes that match it."""
+
+VERDICT_NAMES = {verdict: verdict.value for verdict in Verdict} | {
+    Verdict.VOID: "no effect",
+    Verdict.LAID: "attributed to the fault",
+}
+"""The human-readable name of each verdict. JSON output uses the enum values instead."""
+VERDICT_HEADINGS = {
+    Verdict.DONE: "DONE",
+    Verdict.REFUSED: "REFUSED",
+    Verdict.VOID: "NO EFFECT",
+    Verdict.LAID: "BY FAULT",
+    Verdict.STUCK: "STUCK",
+    Verdict.UNSAFE: "UNSAFE",
+}
+METRIC_NAMES = {
+    "stall": "write stall",
+    "tolerance 0": "time without fault tolerance",
+    "no quorum": "time without quorum",
+}
+"""The human-readable name of each worst-case metric."""
+_FULL_COVERAGE = "every fault type was tried at every step that changes the cluster"
+MAX_STEPS_WITH_TITLES = 3
+"""The maximum number of steps that are listed with their titles."""
+MAX_FAULTS_LISTED = 5
+"""The maximum number of faults or fault pairs in the abbreviated list for one failure."""
+
+STEP_HEADINGS = ("step", "fault types tried", "title")
+
+
+def subject(case: Case) -> str:
+    """Return the procedure's command-line arguments, such as ``replace OLD --with NEW``."""
+    return case.request.subject
+
+
+def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str = "sim") -> str:
+    """Return the command that replays ``case`` and prints its event log."""
+    is_script = case.request.procedure == ProcedureName.SCRIPT
+    is_from_file = is_script or replay_arguments.subject != subject(case)
+    line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.request.subject_arguments)]
+    line += ["--as-is"] if is_script else []
+    line += ["--use-sandbox"] if replay_arguments.uses_sandbox else []
+    for stub in replay_arguments.stubs:
+        line += ["--stub", stub]
+    if replay_arguments.node:
+        line += ["--node", replay_arguments.node]
+    line += ["--verb", replay_arguments.verb] if replay_arguments.verb else []
+    if not is_from_file:
+        line += ["--procedure", case.request.procedure] if case.request.procedure != ProcedureName.GUARDED else []
+        line += ["--accept-stall"] * case.request.accept_stall + ["--reconcile"] * case.request.reconcile
+        line += ["--defer-ovs-restart"] * case.request.defer_ovs_restart
+        line += ["--fewest-restarts"] * case.request.fewest_restarts
+        if case.request.at_once:
+            line += ["--ovs-batch-size", str(case.request.at_once)]
+    spec = case.spec  # Add options only for values that differ from DEFAULT_LAB.
+    for name in replay_arguments.cluster_files:
+        line += ["--from", name]
+    if replay_arguments.cluster_files:
+        line += ["--node-ips", replay_arguments.node_ips] if replay_arguments.node_ips else []
+    elif replay_arguments.members:
+        line += ["--members", str(replay_arguments.members)]
+    elif not replay_arguments.uses_original_cluster:
+        line += (
+            ["--members", str(spec.members)]
+            if replay_arguments.uses_original_cluster is False or spec.members != DEFAULT_LAB.members
+            else []
+        )
+        line += ["--spares", str(spec.spares)] if spec.spares != DEFAULT_LAB.spares else []
+    for new_node in replay_arguments.new_nodes:
+        line += ["--new-node", new_node]
+    for fault, node in spec.begin:
+        line += ["--initial-fault", f"{fault}@{node}"]
+    # The defaults change between projects and between versions of ovnswap, so the command must not rely on them.
+    line += [] if replay_arguments.cluster_files else ["--no-config"]
+    for option, release in case.spec.versions.options(ovs=backend == "sim").items():
+        line += [option, release]
+    line += ["--pace", f"{case.pace:g}"] if case.pace else []
+    line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.planned_faults else []
+    line += ["--leaders", ",".join(spec.leaders)] if spec.leaders else []
+    line += ["--other-leader"] if case.moved else []
+    if backend != "sim":
+        line += ["--backend", backend]
+    elif case.depth or case.edits or case.turns:
+        line += ["--replay-schedule", str(case.source)]
+    elif case.seed is not None:
+        line += ["--seed", str(case.seed)]
+    line += ["--partial-heal"] if case.core else []
+    line += ["--no-faults"] if not case.planned_faults and "--replay-schedule" not in line else []
+    for planned in case.planned_faults:
+        line += ["--at", str(planned)]
+    return shlex.join([*line, *(["--", *replay_arguments.arguments] if replay_arguments.arguments else [])])
+
+
+def stall_replay_command(rehearsal: Rehearsal, case: Case) -> str:
+    """Return the command that replays ``case`` on the backend that measured its stall."""
+    backend = rehearsal.backend if case.planned_faults else "sim"  # The run without faults is always simulated.
+    return replay_command(case, rehearsal.options, backend)
+
+
+def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
+    """Describe how many faults or pairs of faults a rehearsal tests, for example ``3,182 single faults``."""
+    kinds = {"": "single faults", "covering": "fault pairs (covering array)", "all": "fault pairs"}
+    if schedules == 1:
+        return f"{total:,} {kinds[pairs]}"
+    return f"{total:,} runs ({total // schedules:,} {kinds[pairs]} under {schedules} schedules each)"
+
+
+def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str]:
+    """Return the number of runs and the expected duration, and how to get a result sooner."""
+    runs, estimate = cases.limit(request.runs).total, cases.estimate
+    basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
+    basis += ", compiled simulator" if compiled.is_loaded("harness.rehearsal.single_run") else ""
+    basis += ", on this machine instead of the Dask workers" if request.pool is not None else ""
+    subject = "1 run takes" if runs == 1 else f"{runs:,} runs take"
+    lines = [f"expected: {subject} about {format_rough_duration(max(estimate.seconds(runs), 1))} ({basis})"]
+    if request.budget is not None:
+        return [*lines, f"limit: --time-budget stops the rehearsal after {format_rough_duration(request.budget)}"]
+    if cases.fault_step_combinations < runs and not request.pairs:
+        first = (
+            f"the first round ({cases.fault_step_combinations:,} runs) takes about "
+            f"{format_rough_duration(estimate.seconds(cases.fault_step_combinations))}"
+        )
+        lines.append(f"faster: {first}; use --runs {cases.fault_step_combinations} to stop there, or set --time-budget")
+    return lines
+
+
+def _suggest_complete_rehearsal(rehearsal: Rehearsal) -> str:
+    """Return the user's command without the options that limit the rehearsal."""
+    limits = ["--runs", "--time-budget", "--faults", *(["--pairs"] if rehearsal.pairs else [])]
+    tokens, arguments = iter(shlex.split(rehearsal.options.command_line)), list[str]()
+    for argument in tokens:
+        if argument in limits:
+            next(tokens, None)
+        else:
+            arguments.append(argument)
+    if arguments and len(line := f"next: {shlex.join(arguments)}") <= WIDTH:
+        return line
+    return f"next: rerun without {', '.join(limits[:-1])} or {limits[-1]}"
+
+
+def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
+    """Format the verdict, any coverage gaps, the failures with their replay commands, and the worst metrics.
+
+    If ``details`` is false, explain only one failure, and end with the verdict, its cause and the next command.
+    """
+    if not details:
+        verdict, remarks = short_verdict_line(rehearsal), conclusion_lines(rehearsal)
+        impact = [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
+        if find_worst_failure(rehearsal) is not None:  # A failure ends with its verdict, its cause and its replay.
+            cause, *releases = remarks
+            conclusion = [*impact, *releases, verdict, cause]
+        else:
+            conclusion = [verdict, *remarks, *impact]
+        return [*_evidence_lines(rehearsal), *conclusion, _suggest_next_command(rehearsal)]
+    tally = rehearsal.tally
+    lines = [verdict_line(rehearsal)]
+    if tally.runs and not tally.failed_runs:
+        gaps = describe_gaps(rehearsal)
+        lines += [f"missing: {gaps}" if gaps else f"coverage: {_FULL_COVERAGE}"]
+        lines += [_suggest_complete_rehearsal(rehearsal)] if rehearsal.verdict == INCOMPLETE else []
+    lines += format_releases([rehearsal.case.spec.versions])
+    lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
+    lines += format_uncopied(rehearsal.case.spec)
+    lines += [f"{warning.label}: {warning.text}" for warning in list_stall_warnings(rehearsal)]
+    lines += [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
+    lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
+    lines += [
+        f"{label}: {text}" for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers)
+    ]
+    for failure in tally.failures[:MAX_TRACED_FAILURES]:
+        lines += ["", *_failure_lines(failure, details=True)]
+        lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
+        lines += [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"]
+    omitted = len(tally.failures) - MAX_TRACED_FAILURES
+    lines += ["", f"{format_count(omitted, 'more failure')} not shown; use -o json to list all"] if omitted > 0 else []
+    return [*lines, "", *_metric_lines(rehearsal), "", *fault_table(tally), *attributed_failure_lines(tally)]
+
+
+def _stall_lines(rehearsal: Rehearsal) -> list[str]:
+    if not rehearsal.tally.runs:
+        return []
+    return list(stall_lines(rehearsal, partial(stall_replay_command, rehearsal)))
+
+
+def _risk_lines(rehearsal: Rehearsal) -> list[str]:
+    """Return the lines that name the faults of the exempt runs, which the stalls and the verdict leave out."""
+    line = describe_exempt_runs(rehearsal)
+    return textwrap.wrap(line, WIDTH, subsequent_indent="      ", break_on_hyphens=False)
+
+
+def _failure_lines(failure: FailureGroup, *, details: bool) -> Iterator[str]:
+    frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
+    yield f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"
+    yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
+    if details:
+        yield "  event log:"
+        yield from (f"    {line}" for line in event_log_lines(failure.shortest_run))
+    if failure.ovs_bug:
+        yield f"  OVS bug: {failure.ovs_bug}"
+
+
+def find_worst_failure(rehearsal: Rehearsal) -> FailureGroup | None:
+    """Return the most frequent of the failures that did the worst damage."""
+
+    def rank(failure: FailureGroup) -> tuple[bool, Damage]:
+        return failure.verdict is not Verdict.UNSAFE, rate_damage(failure.shortest_run.problems[0])
+
+    return min(rehearsal.tally.failures, key=rank, default=None)
+
+
+def _evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        yield from _failure_lines(failure, details=False)
+        if hidden := len(rehearsal.tally.failures) - 1:
+            yield f"more: use -v to show {format_count(hidden, 'more failure')}"
+        yield ""
+
+
+def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
+    """Return the lines below the verdict: the releases, and a failure's cause or the coverage, limits and warnings."""
+    versions = [rehearsal.case.spec.versions]
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        cause = f"cause: {describe_cause(failure.shortest_run)}"
+        return [cause, *format_releases(versions), *format_uncopied(rehearsal.case.spec)]
+    if not rehearsal.tally.runs:
+        return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
+    coverage = Remark("coverage", _FULL_COVERAGE)
+    if gaps := describe_gaps(rehearsal):
+        coverage = Remark("sample", gaps, "not every fault type was tried at every step")
+    releases = list_release_remarks(versions)
+    return format_remarks([coverage, *_list_limits(rehearsal), *releases, *_list_warnings(rehearsal)])
+
+
+def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
+    if rehearsal.is_cut_short and not rehearsal.is_interrupted:
+        yield Remark("limits", rehearsal.stopped)
+    stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
+    yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
+    if rehearsal.case.request.accept_stall:
+        yield Remark("limits", "--accept-stall waives quorum loss and write stalls", "--accept-stall")
+
+
+def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
+    tally, exposure = rehearsal.tally, rehearsal.exposure
+    yield from list_uncopied_remarks(rehearsal.case.spec)
+    yield from list_disruptions(rehearsal.fault_free_stall, tally.skipped_handovers)
+    if exposure is not None and exposure.steps:
+        yield summarize_exposure(exposure)
+    if tally.passed_with_quorum_loss:
+        runs = format_count(tally.passed_with_quorum_loss, "run")
+        yield Remark("warning", _describe_quorum_losses(tally), f"quorum loss in {runs}")
+    yield from list_stall_warnings(rehearsal)
+
+
+def _describe_quorum_losses(tally: RehearsalTally) -> str:
+    text = f"quorum loss in {format_count(tally.passed_with_quorum_loss, 'run')} that did not fail"
+    if (worst := tally.worst_quorum_loss) is None:
+        return text
+    return f"{text} (worst: {name_faults(worst)}, {format_stall(worst)})"
+
+
+def _suggest_next_command(rehearsal: Rehearsal) -> str:
+    if (failure := find_worst_failure(rehearsal)) is not None:
+        return f"next: {replay_command(failure.shortest_run.case, rehearsal.options)}"
+    if rehearsal.verdict == INCOMPLETE:
+        return _suggest_complete_rehearsal(rehearsal)
+    return "next: use -v for details, or --report DIR for an HTML report"
+
+
+def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
+    """Yield the worst metrics, each with the faults that caused it, then the rehearsed plan and the environment."""
+    tally, determinism = rehearsal.tally, rehearsal.again
+    for name, worst in tally.worst.items():
+        where = (
+            ", ".join(f"{fault.fault_name} at step {fault.step}" for fault in worst.case.planned_faults) or "no fault"
+        )
+        yield f"longest {METRIC_NAMES[name]}: {worst.seconds:.0f} s ({where})"
+    procedure = rehearsal.case.request.procedure
+    yield f"rehearsed: {subject(rehearsal.case)}, {procedure} procedure (plan {rehearsal.digest})"
+    yield f"on: {rehearsal.where}"
+    if rehearsal.stopped:
+        yield f"incomplete: {rehearsal.stopped}"
+    yield (
+        f"took: {rehearsal.seconds:.0f} s, "
+        f"{tally.runs / rehearsal.seconds if rehearsal.seconds else 0:.1f} runs per second"
+    )
+    yield (
+        "outcomes: "
+        f"{', '.join(f'{tally.verdicts[v]} {VERDICT_NAMES[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}"
+    )
+    if determinism.selected_runs:
+        yield (
+            f"repeated: {determinism.repeated_runs} of {determinism.selected_runs} selected runs, "
+            f"{determinism.identical_runs} with the same result"
+        )
+    for mismatch in determinism.differing[:MAX_TRACED_FAILURES]:
+        faults = " ".join(map(str, mismatch.case.planned_faults)) or "no fault"
+        yield f"  different result: {faults}, {mismatch.case.source}"
+    if tally.by_invariant:
+        yield "failures: " + ", ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items()))
+
+
+def describe_gaps(rehearsal: Rehearsal) -> str:
+    """Describe the gaps in a rehearsal's coverage, or return "" if there are none.
+
+    A gap is a fault type that was not selected, or was not tried at every step that changes the cluster.
+    """
+    if unselected := [name for name in catalogue.FAULTS if name not in rehearsal.fault_names]:
+        if len(unselected) == len(catalogue.FAULTS):
+            return f"the {len(unselected)} fault types that apply at each step were not selected"
+        return f"{len(unselected)} of {len(catalogue.FAULTS)} fault types were not selected"
+    if steps := rehearsal.untested_steps:
+        is_every_step = len(steps) == len(rehearsal.changing)
+        labels = (
+            [f"{step} ({rehearsal.changing[step]})" for step in steps] if len(steps) <= MAX_STEPS_WITH_TITLES else steps
+        )
+        description = "the steps that change the cluster" if is_every_step else f"step {', '.join(map(str, labels))}"
+        return f"some fault types were not tried at {description}"
+    return ""
+
+
+def describe_coverage(tally: RehearsalTally, fault_step_combinations: int) -> str:
+    """Describe how many of the (step, fault type) combinations were tested."""
+    return f"{len(tally.tried)} of {fault_step_combinations} combinations of step and fault type"
+
+
+def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
+    """Format the failures that are attributed to a fault because they also occur without a procedure.
+
+    They are reported because the cluster is still broken.
+    """
+    if not tally.attributed_failures:
+        return []
+    lines = ["", "failures attributed to the fault, not to the procedure (see ovnswap explain exempt):"]
+    for failure in tally.attributed_failures:
+        faults = _list_faults(failure)
+        first = ", ".join(str(fault) for fault in failure.shortest_run.case.planned_faults)
+        lines.append(f"    {_format_count(failure.count)} ({faults}), for example at {first}: {clean(failure.example)}")
+        lines.append(f"        {failure.attribution_reason}")
+    return lines
+
+
+def _format_count(count: int) -> str:
+    return "once" if count == 1 else f"{count} times"
+
+
+def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
+    """List the fault types that caused ``failure``, each with its number of runs.
+
+    Only the most frequent are listed if ``details`` is false, or if the runs had two faults each.
+    """
+    pairs = any("," in name for name in failure.fault_counts)
+    most_common = failure.fault_counts.most_common(MAX_FAULTS_LISTED if pairs or not details else None)
+    parts = [f"{name.replace(', ', ' + ')} {count}" for name, count in most_common]
+    more = len(failure.fault_counts) - len(most_common)
+    return ", ".join([*parts, f"{more} more {'pair' if pairs else 'fault type'}{'s' * (more > 1)}"] if more else parts)
+
+
+def short_verdict_line(rehearsal: Rehearsal) -> str:
+    head = "verdict: interrupted:" if rehearsal.is_interrupted else "verdict:"
+    tally = rehearsal.tally
+    if rehearsal.again.differing:
+        differences = (
+            f"{len(rehearsal.again.differing)} of {rehearsal.again.repeated_runs} repeated runs gave a different result"
+        )
+        return f"{head} NOT DETERMINISTIC: {differences}, so these results are unreliable. Please report this bug"
+    head = f"{head} {rehearsal.verdict}:"
+    if not tally.runs:
+        return f"{head} no run finished"
+    if not tally.effective_runs:
+        return f"{head} none of the injected faults had an effect"
+    prefix = "" if tally.runs == rehearsal.total else f"{tally.runs:,} of "
+    tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
+    if rehearsal.coverage_level == FIRST_ROUND:
+        tried = f"first round done ({tried})"
+    return f"{head} {tried}, {tally.failed_runs or 'none'} failed"
+
+
+def verdict_line(rehearsal: Rehearsal) -> str:
+    tally, parts = rehearsal.tally, [short_verdict_line(rehearsal)]
+    if rehearsal.again.differing:
+        return parts[0]
+    if tally.exempt_runs:
+        parts.append(f"{tally.exempt_runs} exempt, because the fault also breaks a cluster without the procedure")
+    if tally.passed_with_quorum_loss:
+        parts.append(_describe_quorum_losses(tally))
+    return "; ".join(parts)
+
+
+def fault_table(tally: RehearsalTally) -> Iterator[str]:
+    """Yield an 80-column table with each fault's outcomes and the longest nb and sb stalls in simulated seconds.
+
+    Outcomes that never occurred have no column. A run with two faults is counted in both rows.
+    """
+    outcomes, stalls = group_by_fault_type(tally)
+    if any("," in name for name in tally.by_fault):
+        yield "each run is counted in the rows of both its faults; use -o json for each pair"
+    widths = {verdict: len(head) + 2 for verdict, head in VERDICT_HEADINGS.items() if tally.verdicts[verdict]}
+    yield (
+        f"{'FAULT':<16}"
+        + "".join(f"{VERDICT_HEADINGS[outcome]:>{width}}" for outcome, width in widths.items())
+        + f"{'STALL nb/sb':>13}"
+    )
+    order = {name: number for number, name in enumerate(catalogue.FAULTS)}
+    for name in sorted(outcomes, key=lambda n: (order.get(n, len(order)), n)):
+        counts, (nb, sb) = outcomes[name], stalls[name]
+        cells = "".join(f"{counts[verdict] or '-':>{width}}" for verdict, width in widths.items())
+        yield f"{name:<16}{cells}{f'{nb:.0f}/{sb:.0f} s':>13}"
+
+
+def group_by_fault_type(tally: RehearsalTally) -> tuple[dict[str, Counter[Verdict]], dict[str, tuple[float, float]]]:
+    """Group outcomes and longest stalls by fault type. A run counts once for each distinct fault type in it."""
+    outcomes: dict[str, Counter[Verdict]] = {}
+    stalls: dict[str, tuple[float, float]] = {}
+    for names, counts in tally.by_fault.items():
+        nb, sb = tally.stalls[names]
+        for name in dict.fromkeys(names.split(", ")):
+            outcomes.setdefault(name, Counter()).update(counts)
+            previous = stalls.get(name, (0.0, 0.0))
+            stalls[name] = max(nb, previous[0]), max(sb, previous[1])
+    return outcomes, stalls
+
+
+def explanation_lines(summary: RunSummary) -> list[str]:
+    """Return the explanation of a failed run, or no lines if the run has none."""
+    return summary.explanation.lines() if summary.explanation is not None else []
+
+
+def _collapse_repeated_attempts(events: Sequence[Event]) -> list[Event]:
+    """Replace the attempts that have the same events as the preceding attempt with one entry that counts them.
+
+    Stalls and pod restarts do not belong to an attempt, so they are always kept.
+    """
+    attempts: list[list[Event]] = [[]]
+    impact: list[Event] = []
+    for event in events:
+        if event.kind in IMPACT_EVENTS:
+            impact.append(event)
+            continue
+        attempts[-1].append(event)
+        if event.kind is EventKind.ATTEMPT_ENDED:
+            attempts.append([])
+    collapsed: list[Event] = []
+    for _, group in groupby(attempts, lambda attempt: [event.text for event in attempt]):
+        first, *repeats = group
+        collapsed += first
+        if repeats:
+            text = f"{format_count(len(repeats), 'more attempt')} had the same events"
+            collapsed.append(Event(repeats[-1][-1].at, text))
+    return list(heapq.merge(collapsed, impact, key=lambda event: event.at))
+
+
+def condense_events(events: Sequence[Event]) -> Iterator[Event]:
+    """Yield ``events`` without repeated attempts. Consecutive steps that took no time are merged into one event."""
+    collapsed = _collapse_repeated_attempts(events)
+    for (at, are_steps), group in groupby(collapsed, lambda event: (event.at, event.kind is EventKind.STEP_STARTED)):
+        simultaneous = list(group)
+        if are_steps and len(simultaneous) > 1:
+            yield Event(at, f"{simultaneous[0].text} ... {simultaneous[-1].text}")
+        else:
+            yield from (event for event in simultaneous if event.text)
+
+
+def format_event(event: Event) -> str:
+    return f"{event.at:7.1f} s  {clean(event.text)}"
+
+
+def event_log_lines(summary: RunSummary) -> Iterator[str]:
+    """Yield the run's timestamped event log, and then its outcome."""
+    yield from map(format_event, condense_events(summary.story))
+    outcome = VERDICT_NAMES[summary.verdict] + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
+    if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
+        outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
+    if summary.is_inconclusive:
+        outcome = f"{INCONCLUSIVE_OUTCOME}: the lab cannot run {clean(summary.skipped_command)}"
+    yield f"{'':9}  outcome: {outcome}"
+
+
+def step_rows(rehearsal: Rehearsal, steps: Sequence[Step]) -> Iterator[tuple[str, str, str]]:
+    """Yield the number, the number of fault types that were tried, and the title of each step."""
+    tried = Counter(number for number, _ in rehearsal.tally.tried)
+    for number, step in enumerate(steps, start=1):
+        yield str(number), str(tried[number]), clean(step.title)
+
+
+def step_lines(rehearsal: Rehearsal, steps: Sequence[Step]) -> list[str]:
+    """Return the steps as a text table."""
+    return list(align_columns((tuple(head.upper() for head in STEP_HEADINGS), *step_rows(rehearsal, steps))))
