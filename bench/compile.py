@@ -4,7 +4,7 @@ The C extensions are built under DIRECTORY, and the checkout is not modified. my
 and frozen objects never change, so the compiled code omits the corresponding run-time checks.
 
 ``rehearse`` and ``gate`` use the build in .make/compiled automatically. For other programs, put DIRECTORY first in
-PYTHONPATH. The compiled modules produce the same traces and results (tests/unit/project/test_compiled_build.py).
+PYTHONPATH. The compiled modules produce the same traces and results (tests/repository/test_compiled_build.py).
 The build takes a few minutes, and is skipped if DIRECTORY is up to date. COMPILE_JOBS limits the compiler processes.
 DIRECTORY must be new, empty or an earlier build.
 

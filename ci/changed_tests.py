@@ -58,7 +58,7 @@ def choose_base(root: Path, last_release: str) -> tuple[str, str]:
 
 
 def list_changed_tests(root: Path, base: str) -> list[str]:
-    """Return the existing test files that differ from ``base``, most recent change first."""
+    """Return the existing test files that differ from ``base``, most recent change first. A move is not a change."""
 
     def list_names(command: str, *arguments: str) -> list[str]:
         return run_git(root, command, "-z", *arguments).split("\0")
@@ -67,7 +67,7 @@ def list_changed_tests(root: Path, base: str) -> list[str]:
     uncommitted = list_names("diff", "--name-only", "HEAD", "--")
     committed = list_names("log", "--name-only", "--format=", f"{base}..HEAD", "--")
     # The log omits the changes of merge commits, and includes changes that were reverted later.
-    different = list_names("diff", "--name-only", base, "--")
+    different = list_names("diff", "--name-only", "--find-renames=100%", "--diff-filter=r", base, "--")
     changed = {*untracked, *different}
     by_recency = dict.fromkeys([*untracked, *uncommitted, *committed, *different])
     return [name for name in by_recency if name in changed and TEST_FILE.fullmatch(name) and (root / name).is_file()]

@@ -330,16 +330,16 @@ nightly_kind() {
 # The second cluster has one control plane node, because only a worker node can change its address. That cluster also
 # needs less CPU, so it runs the long tests in which no node fails.
 nightly_kind_cli() {
-  local OVN_KIND=${OVN_KIND:-auto} on_workers=(tests/integration/kind/test_{export_rollback,killed_runs,readdress,remove_and_add}.py)
+  local OVN_KIND=${OVN_KIND:-auto} on_workers=(tests/real_pods/test_{export_rollback,killed_runs,readdress,remove_and_add}.py)
   local -x KIND_BUDGET=${KIND_BUDGET:-18000}
-  on_kind kind-cli tests/integration/kind "${on_workers[@]/#/--ignore=}" "${seed_options[@]}"
+  on_kind kind-cli tests/real_pods "${on_workers[@]/#/--ignore=}" "${seed_options[@]}"
   LAB_CONTROL_PLANES=1 on_kind kind-cli-workers "${on_workers[@]}" "${seed_options[@]}"
 }
 
 nightly_kind_conformance() {
   local OVN_KIND=${OVN_KIND:-auto}
   # The cases power off only a worker node, so one control plane node is enough.
-  LAB_CONTROL_PLANES=${LAB_CONTROL_PLANES:-1} on_kind kind-conformance tests/integration/conformance/test_kubernetes.py
+  LAB_CONTROL_PLANES=${LAB_CONTROL_PLANES:-1} on_kind kind-conformance tests/conformance/test_kubernetes.py
 }
 
 nightly() { # nightly [PART...]
@@ -397,7 +397,7 @@ gate() {
   stage "gate" .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
     --corpus scenarios/corpus --report $REPORTS/gate
   stage "mutants" .venv/bin/ovnswap gate guarded --mutants --against guarded --time-budget "${BUDGET:-300s}"
-  stage "every recorded kill" python -m pytest -q tests/integration/search_quality/test_recorded_mutants.py
+  stage "every recorded kill" python -m pytest -q tests/search_quality/test_recorded_mutants.py
 }
 
 # OF lists the procedures to mutate (default: all).

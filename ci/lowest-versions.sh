@@ -52,16 +52,16 @@ check_core() {
   install lab,cluster
   add pytest pytest-timeout hypothesis # These are only the test runner here. The environment "test" checks their bounds.
   local tests=(
-    tests/unit/cli/test_cluster_source.py               # click
-    tests/unit/cli/test_bad_input.py                    # click, platformdirs
-    tests/unit/report/test_rehearsal_live.py            # rich
-    tests/unit/report/test_html_page.py                 # Jinja2
-    tests/unit/report/test_prometheus.py                # prometheus-client
-    tests/unit/addons/cmdline/test_parsing.py           # tree-sitter
-    tests/unit/addons/runbooks/test_playbooks.py        # PyYAML
-    tests/unit/rehearsal/test_dask.py                   # distributed
-    tests/integration/lab/test_shell_against_bash.py    # tree-sitter-bash, jq
-    tests/integration/lab/test_server.py                # aiohttp, trustme, jsonpatch, filelock
+    tests/cli/test_cluster_source.py                 # click
+    tests/cli/test_bad_input.py                      # click, platformdirs
+    tests/report/test_rehearsal_live.py              # rich
+    tests/report/test_html_page.py                   # Jinja2
+    tests/report/test_prometheus.py                  # prometheus-client
+    tests/shell/test_command_parsing.py              # tree-sitter
+    tests/runbooks/test_playbooks.py                 # PyYAML
+    tests/rehearsal/test_dask.py                     # distributed
+    tests/shell/test_against_bash.py                 # tree-sitter-bash, jq
+    tests/emulator/test_server.py                    # aiohttp, trustme, jsonpatch, filelock
   )
   run_tests "${tests[@]}"
 }
@@ -69,16 +69,16 @@ check_core() {
 check_test() {
   install test,kind
   local tests=(
-    tests/unit/executors/test_kube_exec.py              # websocket-client
-    tests/unit/executors/test_kube_changes.py           # kubernetes
-    tests/integration/lab/test_kubeconfig_forms.py      # urllib3
-    tests/integration/lab/test_credential_renewal.py    # kubernetes, urllib3
-    tests/unit/test_pytest_plugin.py                    # pytest
-    tests/unit/test_strategies.py                       # Hypothesis
-    tests/unit/addons/gate/test_interruption.py         # psutil
+    tests/executors/kube/test_exec.py                # websocket-client
+    tests/executors/kube/test_changes.py             # kubernetes
+    tests/executors/kube/test_kubeconfig_forms.py    # urllib3
+    tests/executors/kube/test_credential_renewal.py  # kubernetes, urllib3
+    tests/pytest_plugin/test_pytest_plugin.py        # pytest
+    tests/test_strategies.py                         # Hypothesis
+    tests/gate/test_interruption.py                  # psutil
   )
   run_tests "${tests[@]}"
-  run_tests -n 1 tests/unit/cli/test_init.py # pytest-xdist
+  run_tests -n 1 tests/cli/test_init.py # pytest-xdist
   "$bin/python" -c 'import kopf, pytest_kind'
 }
 

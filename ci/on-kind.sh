@@ -42,7 +42,7 @@ fi
 [ ${#TESTS[@]} -gt 0 ] && BUDGET=${KIND_BUDGET:-7200} || BUDGET=${KIND_BUDGET:-1500}
 [ ${#TESTS[@]} -gt 0 ] || TESTS=(
   'scenarios/test_remove.py::test_guarded_remove_keeps_quorum_and_every_write[kind-leads-both-3]'
-  tests/integration/kind/test_permissions.py tests/integration/kind/test_bad_input.py -k 'not other_pod_is_not_ready'
+  tests/real_pods/test_permissions.py tests/real_pods/test_bad_input.py -k 'not other_pod_is_not_ready'
 )
 [ "${KIND_LEFT:-$BUDGET}" -ge "$BUDGET" ] || BUDGET=$KIND_LEFT
 VENV=.make/kind-venv

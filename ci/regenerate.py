@@ -23,14 +23,14 @@ from harness.rehearsal.faults.catalogue import FAULTS
 
 ROOT = Path(__file__).parents[1]
 REWRITING_TESTS = (
-    "tests/unit/project/test_doc_tables.py",
-    "tests/unit/procedures/test_decisions.py::test_decisions_match_golden_table",
-    "tests/unit/procedures/test_documented.py::test_documented_plan_matches_golden_file",
-    "tests/unit/procedures/test_guarded.py::test_guarded_plan_matches_golden_file",
-    "tests/unit/rehearsal/test_recovery_comparison.py::test_readme_table_matches_rehearsed_recoveries",
-    "tests/integration/operations/test_command_snapshots.py",
-    "tests/unit/project/test_doc_examples.py::test_console_examples_print_documented_output[docs/quickstart.md]",
-    "tests/unit/project/test_doc_examples.py::test_console_examples_print_documented_output[docs/tutorial.md]",
+    "tests/repository/test_doc_tables.py",
+    "tests/procedures/test_decisions.py::test_decisions_match_golden_table",
+    "tests/procedures/test_documented.py::test_documented_plan_matches_golden_file",
+    "tests/procedures/test_guarded.py::test_guarded_plan_matches_golden_file",
+    "tests/rehearsal/test_recovery_comparison.py::test_readme_table_matches_rehearsed_recoveries",
+    "tests/operations/test_command_snapshots.py",
+    "tests/repository/test_doc_examples.py::test_console_examples_print_documented_output[docs/quickstart.md]",
+    "tests/repository/test_doc_examples.py::test_console_examples_print_documented_output[docs/tutorial.md]",
 )
 """The tests that write their expected output if OVN_REWRITE is 1."""
 _GENERATORS = {

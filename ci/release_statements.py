@@ -1,6 +1,6 @@
 """The lines of pages and scripts that state the default or the newest examined releases.
 
-``make regenerate`` rewrites them from the code, and ``tests/unit/project/test_regenerate.py`` checks them. Do not list
+``make regenerate`` rewrites them from the code, and ``tests/repository/test_regenerate.py`` checks them. Do not list
 a line that describes a measurement or the behavior of one release.
 """
 

@@ -29,7 +29,7 @@ FIXED_SECONDS = {durations.SIMULATED: 180, durations.REAL_SERVERS: 240}
 CHANGED_SECONDS = {durations.SIMULATED: 300, durations.REAL_SERVERS: 240}
 """The additional budget of the changed test files in each stage."""
 
-RELEASE_TESTS = "tests/unit/project/test_released"
+RELEASE_TESTS = "tests/migrations/test_released"
 """The prefix of the files that test the stored files of earlier releases."""
 
 SUMMARY = pytest.StashKey[list[str]]()

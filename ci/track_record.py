@@ -20,8 +20,8 @@ from harness.rehearsal import corpus
 ROOT = Path(__file__).parents[1]
 DATES_FILE = ROOT / "scenarios" / "reproduced.json"
 CORPUS = "scenarios/test_corpus.py"
-CATALOGUE = "tests/integration/conformance/test_catalogue.py"
-RELEASES = "tests/integration/conformance/test_releases.py"
+CATALOGUE = "tests/conformance/test_catalogue.py"
+RELEASES = "tests/conformance/test_releases.py"
 CONFORMANCE_TEST_IDS = {
     "sim": (
         f"{CATALOGUE}::test_simulator_produces_all_allowed_replies_and_no_others[",

@@ -17,7 +17,7 @@ def _skip_bash_check() -> Iterator[None]:
     """Keep the gate from repeating each script's first run in the sandbox, which takes seconds.
 
     Reports are then the same with and without a sandbox. A gate that runs in a subprocess still does the check, and so
-    does ``integration/gate/test_bash_check.py``.
+    does ``gate/test_bash_check.py``.
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("harness.gate.script_campaign.check_against_bash", lambda run, *_: (run, None))

@@ -6,5 +6,5 @@ Decisions about a cluster belong in the lower layers: :mod:`harness.procedures` 
 Start with ``app.py``, which lists the commands and maps errors to exit codes. Then read a short command, such as
 ``commands/explain.py``. ``options`` declares shared options, ``inputs`` opens the files and clusters that they name,
 and ``output.py`` writes to stdout and stderr.
-The main tests are ``tests/unit/cli/test_status_and_plan.py`` and ``tests/integration/operations``.
+The main tests are ``tests/cli/test_status_and_plan.py`` and ``tests/operations``.
 """

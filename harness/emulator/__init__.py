@@ -6,7 +6,7 @@
 
 Start with ``server/app.py``. ``operator_shell.py`` and ``kubectl.py`` run an operator's commands in this process and in
 simulated time, without a server or a sandbox. The server needs the ``lab`` extra, so it is imported only on demand.
-:mod:`fake_kube` stores the objects and runs the controllers. The tests are in ``tests/integration/lab``.
+:mod:`fake_kube` stores the objects and runs the controllers. The tests are in ``tests/emulator``.
 
 :mod:`harness.lab` is a different module, which creates clusters for the ``ovn`` pytest fixture.
 """

@@ -7,8 +7,8 @@ as the pods of :mod:`fake_kube`. All four share the code that reads and changes 
 imported on demand, so ``sim`` works without the dependencies of the others.
 
 Start with ``backend.py``, which lists what a backend must provide. Then read the shared code in ``base.py``, and the
-``executor.py`` of a backend. The main tests are ``tests/integration/operations/test_backend_parity.py`` and
-``tests/unit/executors/test_kube_changes.py``.
+``executor.py`` of a backend. The main tests are ``tests/executors/test_backend_parity.py`` and
+``tests/executors/kube/test_changes.py``.
 """
 
 from __future__ import annotations

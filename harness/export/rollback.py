@@ -5,7 +5,7 @@ NODE_IPS is harmless while no pod has restarted, but stops the new member once i
 therefore printed only while no ovn-central pod has been created or deleted. Afterwards, the rollback is the reverse
 plan, which has the same checks as any other plan.
 
-``tests/integration/advice/test_printed_rollbacks.py`` stops at each step and follows the printed rollback.
+``tests/export/test_printed_rollbacks.py`` stops at each step and follows the printed rollback.
 """
 
 from __future__ import annotations

@@ -7,5 +7,5 @@ bugs.
 
 Start with ``subject.py``, which defines what is tested, and ``stages.py``, which defines the test cases. ``engine.py``
 runs plans through the stages. ``script_stages.py`` does the same for runbooks and scripts, in the built-in shell or in
-the lab's sandbox. The main tests are ``tests/unit/addons/gate/test_gate.py`` and ``tests/integration/gate``.
+the lab's sandbox. The main tests are in ``tests/gate/test_gate.py``.
 """

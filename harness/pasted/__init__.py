@@ -1,7 +1,7 @@
 """Parsing of pasted kubectl output, terminal logs and collected files into a cluster view.
 
-Start with ``reader.py``, whose docstring lists the stages. The main tests are in ``tests/unit/addons/pasted`` and
-``tests/integration/advice``. The parser follows these rules:
+Start with ``reader.py``, whose docstring lists the stages. The main tests are in ``tests/pasted``.
+The parser follows these rules:
 
 - Input is rejected if it is truncated, or lacks a part that other input refers to. The error gives the line and says
   what to paste. ``ovnswap status`` needs only one server's status, and lists the missing input.

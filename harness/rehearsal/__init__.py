@@ -8,5 +8,5 @@ fails.
 
 Start with ``single_run.py``, which runs one case, and ``verdict.py``, which evaluates it. ``campaign.py`` runs a whole
 rehearsal. ``worker_pool.py`` starts the worker processes, and stops them however the rehearsal ends. The main tests are
-``tests/unit/rehearsal/test_search.py`` and ``tests/unit/rehearsal/test_api.py``.
+``tests/rehearsal/test_search.py`` and ``tests/rehearsal/test_api.py``.
 """

@@ -5,7 +5,7 @@ replays gives the reason in ``why``. The kinds of replay are:
 
 * ``rehearsal``: a simulated run (:class:`harness.rehearsal.case.Case`) of Kube-OVN's documented procedure, of ovnswap's
   own (guarded) procedure, or of both, with the allowed outcomes of each.
-* ``conformance``: cases in ``tests/integration/conformance`` that reproduce it on standalone servers, both real and
+* ``conformance``: cases in ``tests/conformance`` that reproduce it on standalone servers, both real and
   simulated.
 * ``test``: tests in this repository that reproduce it.
 * ``proof``: bounds within which the model checker must, or must not, find a violation.

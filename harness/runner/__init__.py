@@ -5,7 +5,7 @@ An interrupted run therefore resumes from the cluster's actual state.
 
 Start with ``runner.py``. ``session.py`` passes each polled cluster view and each change to the monitor of
 :mod:`harness.invariants`, ``journal.py`` records the run, and ``end_check.py`` checks the final state. The main tests
-are ``tests/unit/runner/test_runner.py`` and ``tests/integration/operations``.
+are ``tests/runner/test_runner.py`` and ``tests/operations``.
 
 On a real cluster, ``write_probe.py`` measures every 2 s how long a write takes to be committed in nb, and to reach sb.
 Before Kube-OVN v1.13, the interval is at least 10 s, because ovn-northd in those releases recomputes all flows after

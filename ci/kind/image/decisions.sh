@@ -1,5 +1,5 @@
 # The logic of the start script, without its side effects. Those are functions (file_state, leads, join_cluster and so on)
-# that actions.sh or a test defines. tests/unit/project/test_lab_start_script.py checks that this file makes the same
+# that actions.sh or a test defines. tests/repository/test_lab_start_script.py checks that this file makes the same
 # decisions as fake_kube/start_script.py.
 #
 # ci/kind/release_rules.py generates the release-specific variables, such as GENERATION, GATE_EXACT and PURGE_UNJOINED.

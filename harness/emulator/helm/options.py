@@ -1,6 +1,6 @@
 """Every option of ``helm upgrade`` in Helm 3.19 and Helm 4.2, and what ovnswap does with it.
 
-``tests/integration/lab/test_real_helm_upgrades.py`` compares this table with the help of both programs.
+``tests/emulator/test_real_helm_upgrades.py`` compares this table with the help of both programs.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A condition is a kind of problem, and a finding is one occurrence of it. Start with :func:`findings` below and with
 ``base.py``, which defines both. The conditions are in ``conditions``, and ``manual/findings.md`` has the text for
 ``ovnswap explain``. If fixing a finding needs a plan, :mod:`harness.procedures.advice` adds the suggested fix. The
-tests are in ``tests/unit/procedures/diagnosis``.
+tests are in ``tests/procedures/diagnosis``.
 """
 
 from __future__ import annotations

@@ -45,7 +45,7 @@ class OperatorFault(Enum):
     - NODE_DELETED is a cloud controller that terminates the old node's machine and deletes its Node object.
 
     LOCK, SLOW and CLOCK are a lost cluster lock, slow responses and a jump of the Kubernetes clock. They model how the
-    executor for real clusters reacts to those events. tests/integration/operations/test_random_interference.py injects
+    executor for real clusters reacts to those events. tests/operations/test_random_interference.py injects
     the same faults into that executor.
     """
 

@@ -1,6 +1,6 @@
 """The subset of Go's text/template that collect.sh uses, so that its tests do not need kubectl.
 
-integration/collect/test_real_kubectl.py compares it with the real kubectl, if that is installed.
+pasted/collect/test_real_kubectl.py compares it with the real kubectl, if that is installed.
 """
 
 from __future__ import annotations
