@@ -11,7 +11,8 @@ from harness.cluster import Database
 from harness.executor import LabExecutor
 from harness.procedures import guarded
 from harness.procedures.plan import Plan
-from harness.scenario import Outcome, assert_pod_network_works
+from harness.scenario import Outcome
+from harness.scenario.pod_network import assert_pod_network_works
 from scenarios import support
 
 pytestmark = pytest.mark.ovn(backends=["sim", "kind"])

@@ -34,11 +34,9 @@ from harness.report.switch_text import format_run_restarts
 from harness.runner import Pace
 from harness.runner.evaluation import Evaluation
 from harness.scenario.faulty_run import FaultyRun
-from harness.scenario.observation import Observation as Observation
-from harness.scenario.observation import ObservedBlock
-from harness.scenario.outcome import Outcome as Outcome
-from harness.scenario.session import HEALTHY_TIMEOUT, MIN_WRITES
-from harness.scenario.session import wait_until_healthy as wait_until_healthy
+from harness.scenario.observation import Observation, ObservedBlock
+from harness.scenario.outcome import Outcome
+from harness.scenario.session import HEALTHY_TIMEOUT, MIN_WRITES, wait_until_healthy
 
 if TYPE_CHECKING:
     from harness.executors.kind.data_plane import ApplicationImpact
@@ -322,7 +320,7 @@ def kick(executor: LabExecutor, name: str, databases: Iterable[Database] = DATAB
     Return whether each removal was committed within one election. Without quorum it is not, which is not an error.
     """
     address = lookup.find_node(executor.view(), name).address
-    results = [kick_server(executor, database, address) for database in databases]
+    results = [_kick_server(executor, database, address) for database in databases]
     return all(results)
 
 
@@ -370,7 +368,7 @@ def measure_applications(executor: LabExecutor, node: str) -> AbstractContextMan
     return data_plane.measure_applications(executor, node)
 
 
-def kick_server(executor: LabExecutor, database: Database, address: str) -> bool:
+def _kick_server(executor: LabExecutor, database: Database, address: str) -> bool:
     """Return whether the removal was committed within one election."""
     with suppress(WaitTimeout):
         executor.wait(lambda: executor.view().leader(database), executor.timing.election, f"a {database} leader")
@@ -388,17 +386,3 @@ def kick_server(executor: LabExecutor, database: Database, address: str) -> bool
 
 def _is_removed(executor: LabExecutor, database: Database, address: str) -> bool:
     return health.removed_everywhere(executor.view(), database, address, ignore={address}) is None
-
-
-def assert_pod_network_works(executor: LabExecutor) -> None:
-    """Assert that a new pod on each node gets an address, and that its node reaches it.
-
-    Only Kube-OVN's chart on kind has a data plane. The other labs and the offline image have nothing to check.
-    """
-    if executor.name != "kind":
-        return
-    from harness.executors.kind import data_plane, lab_script
-
-    if lab_script.uses_chart():
-        problems = data_plane.find_network_problems(executor.view())
-        assert not problems, "\n".join(problems)

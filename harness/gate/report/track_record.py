@@ -50,7 +50,7 @@ def page(entries: Sequence[CorpusEntry]) -> str:
         if not entry.replays
     )
     # The page is two directories below the repository's root, and its template is four.
-    return TEMPLATE.replace("](../../../../", "](../../").format(
+    return TEMPLATE.replace("](../../../", "](../../").format(
         all=len(entries),
         shown=len(replayable),
         ovsdb=on_servers,

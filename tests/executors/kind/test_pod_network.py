@@ -8,7 +8,7 @@ import pytest
 
 from harness.errors import OvnswapError
 from harness.executors.kind import data_plane
-from harness.scenario import assert_pod_network_works
+from harness.scenario.pod_network import assert_pod_network_works
 from tests.support.views import healthy
 
 VIEW = healthy(3).view()
