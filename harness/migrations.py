@@ -1,15 +1,7 @@
 """Migrations, which convert the data that earlier releases stored to the current format.
 
 Each migration handles one kind of stored data, and the code that loads that data calls it once. A migration takes and
-returns plain data, and imports nothing from the rest of ``harness``. No other module knows about earlier releases.
-
-The cluster files of ovnswap 0.5 and earlier lack the end marker.
-
-ovnswap 0.1.0 to 0.9.0 wrote rehearsal receipts of format 2, which are converted to format 3.
-
-In format 2, ``verdict`` was also ``passed`` after only some of the runs or fault types. It was ``nothing`` if no fault
-had an effect, or if the user interrupted the first round. Early releases did not write ``defaultFaults``, ``outcome``
-or ``tried``.
+returns plain data. This module imports nothing from ``harness``, and no other module knows about earlier releases.
 """
 
 # dialect: skip-file
@@ -58,7 +50,7 @@ _REWORDED_PHRASES = {
     "no majority": "(?:lost|no) quorum",
     "does not answer": "does not respond|is not responding",
 }
-"""Phrases that format 1 may expect in failure messages, each with today's wording as a regular expression."""
+"""Phrases that a corpus entry of format 1 may expect in failures, each with today's wording as a regular expression."""
 
 FIXED_TIES = "fixed ties"
 """The name of an edit that makes the schedule break every tie in the default way."""
@@ -154,7 +146,12 @@ def _infer_operation(events: Sequence[Mapping[str, Any]]) -> dict[str, str]:
 
 
 def migrate_receipt(data: dict[str, Any]) -> dict[str, Any]:
-    """Return the receipt ``data`` in format 3. Leave malformed fields unchanged, so that the reader reports them."""
+    """Return the receipt ``data`` in format 3. Leave malformed fields unchanged, so that the reader reports them.
+
+    ovnswap 0.1.0 to 0.9.0 wrote format 2, in which ``verdict`` was also ``passed`` after only some of the runs or fault
+    types. It was ``nothing`` if no fault had an effect, or if the user interrupted the first round. Early releases did
+    not write ``defaultFaults``, ``outcome`` or ``tried``.
+    """
     if data.get("format") != 2:
         return data
     data = {**data, "format": 3, "defaultFaults": _list_default_faults(data), "tried": _classify_coverage(data)}
@@ -231,6 +228,8 @@ def upgrade_schedule(parts: Sequence[str], plan_releases: Sequence[str]) -> list
 
 def is_unmarked_collection_truncated(outputs: Sequence[tuple[str, str]]) -> bool:
     """Check whether a collection without an end marker stops before the queries of its last pod are complete.
+
+    ovnswap 0.5 and earlier wrote no end marker.
 
     ``outputs`` has each command with its output. Every release lists the pods, and then queries the running ovn-central
     pods in the order of their nodes. A gap before the last pod is an edit, not an interruption.

@@ -10,7 +10,8 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, heal
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import Refused
 from harness.executor import LabExecutor
-from harness.invariants import EndState, OneClusterId, violations
+from harness.invariants import EndState, violations
+from harness.invariants.raft_membership import OneClusterId
 from harness.procedures import documented, guarded
 from harness.procedures.plan import Plan, Target
 from harness.procedures.steps import Kick, Label, Scale, SetEnv, Step

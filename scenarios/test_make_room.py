@@ -10,9 +10,9 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster.rollout_order import BRAKE
 from harness.executor import LabExecutor
 from harness.procedures import guarded
-from harness.procedures.guarded import BRAKE
 from harness.procedures.plan import Plan
 from harness.procedures.steps import MakeRoom, Remove, SetEnv, SetMinReadySeconds, Step, Unlabel
 from harness.runner import Runner, RunResult

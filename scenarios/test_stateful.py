@@ -20,7 +20,8 @@ from harness.cluster.client_history import Client
 from harness.cluster.faults import Fault, FaultKind
 from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.executor import LabExecutor
-from harness.invariants import SAFETY, EndState, OneClusterId, violations
+from harness.invariants import SAFETY, EndState, violations
+from harness.invariants.raft_membership import OneClusterId
 from harness.lab import Lab
 from harness.procedures.request import PlanRequest, build_plan
 from harness.runner import Progress, Runner

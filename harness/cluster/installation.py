@@ -6,22 +6,19 @@ identifies them. These functions are pure, so the object can come from an API se
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from harness.cluster import CENTRAL, placement
 from harness.cluster.addresses import split_list
 from harness.cluster.kube_objects import container_environment, container_named
 from harness.cluster.kube_ovn_releases import release_of_image
+from harness.cluster.workload_fields import Object
 from harness.errors import Refused
 
 CONTAINER_DIRECTORY = "/etc/ovn"
 """The database directory inside the container. It is the same in every release."""
 
 SUPPORTED_MODE = "plans need a Raft cluster with a fixed list of node addresses and its data on the nodes' disks"
-
-Object = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

@@ -152,7 +152,7 @@ def _quote_or_require(value: str, variable: str) -> str:
     return word(value) if value else f'"${{{variable}:?}}"'
 
 
-def describe_setting(keys: str, value: object) -> str:
+def describe_helm_value(keys: str, value: object) -> str:
     """Return the instruction to change one Helm value. An upgrade that passes only that value resets all others."""
     return f"set {keys} to {value}, and keep all other values"
 

@@ -15,9 +15,7 @@ from harness.cluster.evidence import find_pod_messages
 from harness.cluster.kube_ovn_releases import release_of_image
 from harness.cluster.rollout_order import BRAKE, HOLD_SECONDS
 from harness.cluster.sizes import read_memory_limit
-from harness.cluster.workload_fields import read_helm_annotations, read_other_addresses
-
-Object = Mapping[str, Any]
+from harness.cluster.workload_fields import Object, read_helm_annotations, read_other_addresses
 
 
 def parse_node(item: Object, listed: tuple[str, ...]) -> Node:

@@ -6,13 +6,11 @@ See "Assigning Pods to Nodes" and "Taints and Tolerations" in the Kubernetes doc
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import Any
 
 from harness.cluster import CENTRAL, ClusterView, Fact, Node, installers
+from harness.cluster.workload_fields import Object
 from harness.util.phrases import join_names
 from harness.util.quoting import word
-
-Object = Mapping[str, Any]
 
 OWN_LABEL = "kube-ovn/role=master"
 """The default node label in Kube-OVN's charts."""

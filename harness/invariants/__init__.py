@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from harness.invariants.actions import Ending, OperatorAction
+from harness.invariants.actions import OperatorAction
 from harness.invariants.base import Damage, EndState, Grade, Invariant, Reason, Violation, find_violation
 from harness.invariants.liveness import LIVENESS_PROPERTIES, Converged, MembershipChangesFinish
 from harness.invariants.monitor import Monitor
@@ -19,10 +19,26 @@ from harness.invariants.procedure import PROCEDURE_PROPERTIES
 from harness.invariants.procedure.deletions import FilesAfterRemoval
 from harness.invariants.procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
 from harness.invariants.procedure.quorum import QuorumMargin
-from harness.invariants.raft import RAFT, ElectionSafety, NoLostWrite
+from harness.invariants.raft import RAFT, NoLostWrite
 from harness.invariants.raft_membership import OneClusterId
 from harness.invariants.run_context import RunContext
 from harness.invariants.validity import VALIDITY_PROPERTIES
+
+__all__ = [
+    "CATALOGUE",
+    "END_STATE",
+    "RAFT",
+    "SAFETY",
+    "Damage",
+    "EndState",
+    "Grade",
+    "Invariant",
+    "Monitor",
+    "OperatorAction",
+    "RunContext",
+    "Violation",
+    "violations",
+]
 
 CATALOGUE = (*RAFT, *PROCEDURE_PROPERTIES, *LIVENESS_PROPERTIES, *VALIDITY_PROPERTIES)
 """All properties, ordered by ID within each group."""
@@ -44,32 +60,8 @@ def violations(end: EndState, properties: Iterable[type[Invariant]] = END_STATE)
     return Monitor(tuple(properties)).at_end(end)
 
 
-__all__ = [
-    "CATALOGUE",
-    "END_STATE",
-    "LIVENESS_PROPERTIES",
-    "PROCEDURE_PROPERTIES",
-    "RAFT",
-    "SAFETY",
-    "VALIDITY_PROPERTIES",
-    "Damage",
-    "ElectionSafety",
-    "EndState",
-    "Ending",
-    "Grade",
-    "Invariant",
-    "Monitor",
-    "NoLostWrite",
-    "OneClusterId",
-    "OperatorAction",
-    "RunContext",
-    "Violation",
-    "violations",
-]
-
-
 def rate_damage(reason: Reason) -> Damage:
-    """Return the damage that the property declares whose violation ``reason`` reports."""
+    """Return the damage of the violation that ``reason`` reports. It defaults to the damage of its property."""
     violation = find_violation(reason)
     if violation is None:
         return Damage.RISK

@@ -32,9 +32,8 @@ from harness.procedures.membership import (
 )
 from harness.procedures.notes import add_installer_notes
 from harness.procedures.plan import Plan
-from harness.procedures.planning.order.to_steps import BRAKE
 
-__all__ = ["BRAKE", "PlanOptions", "add", "readdress", "remove", "replace", "retire"]
+__all__ = ["PlanOptions", "add", "readdress", "remove", "replace", "retire"]
 
 _DEFAULT_OPTIONS = PlanOptions()
 

@@ -19,9 +19,8 @@ from harness.procedures.planning import lookup
 from harness.procedures.recovery.copy_check import assert_no_newer_copy_is_discarded
 from harness.procedures.recovery.decide import decide
 from harness.procedures.recovery.decisions import CleanUp, Reconcile, Refuse, Rejoin
-from harness.procedures.recovery.facts import CopiesAhead, CopyChoice, RecoveryFacts, gather_facts
+from harness.procedures.recovery.facts import CopyChoice, RecoveryFacts, gather_facts
 from harness.procedures.recovery.final_steps import add_compaction, add_final_steps, is_compaction_unfinished
-from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.missing_copies import (
     advise_restore,
     describe_standalone_copies,
@@ -30,8 +29,6 @@ from harness.procedures.recovery.missing_copies import (
 from harness.procedures.recovery.plan_parts import create_plan
 from harness.procedures.recovery.plans import build_recovery_plan
 from harness.procedures.steps import Scale
-
-__all__ = ["CopiesAhead", "DatabaseLoss", "recover"]
 
 
 def recover(view: ClusterView, gone: tuple[str, ...], copy: str, look: FileInspector) -> Plan:

@@ -12,15 +12,6 @@ Before Kube-OVN v1.13, the interval is at least 10 s, because ovn-northd in thos
 every change.
 """
 
-from harness.runner.runner import (
-    MAX_ATTEMPTS,
-    PRECONDITION_TIMEOUT,
-    Pace,
-    Progress,
-    Runner,
-    RunResult,
-    StepOutcome,
-    run,
-)
+from harness.runner.runner import Pace, Progress, Runner, RunResult, run
 
-__all__ = ["MAX_ATTEMPTS", "PRECONDITION_TIMEOUT", "Pace", "Progress", "RunResult", "Runner", "StepOutcome", "run"]
+__all__ = ["Pace", "Progress", "RunResult", "Runner", "run"]

@@ -15,9 +15,10 @@ from harness.cluster.preflight import Check
 from harness.cluster.problems import HealthProblem
 from harness.errors import WaitTimeout
 from harness.executor import LabExecutor
-from harness.invariants import EndState, Monitor, NoLostWrite, Violation, violations
+from harness.invariants import EndState, Monitor, Violation, violations
 from harness.invariants.liveness import WriteOutage
 from harness.invariants.procedure.end_state import AddressAgreement, RolloutRestored, SameMembers
+from harness.invariants.raft import NoLostWrite
 from harness.procedures.plan import Plan
 from harness.procedures.rules.client_ports import probe_until_open
 from harness.procedures.steps import AwaitVoter

@@ -21,8 +21,8 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.lab_state import with_lab_reports
 from harness.errors import OvnswapError, Refused, StepFailed
 from harness.executor import MUTATING_METHODS, Capability, LabExecutor, Reply
-from harness.invariants import CATALOGUE, Ending, EndState, Invariant, Monitor, OperatorAction, RunContext
-from harness.invariants.actions import OPERATOR
+from harness.invariants import CATALOGUE, EndState, Invariant, Monitor, OperatorAction, RunContext
+from harness.invariants.actions import OPERATOR, Ending
 from harness.invariants.outages import StopMethod, StopRequest
 from harness.invariants.procedure.quorum import WorstMargin
 from harness.invariants.run_context import REACTION_SECONDS
@@ -238,7 +238,7 @@ class ObservedExecutor(ExecutorWrapper):
         """
         if action.method_name not in MUTATING_METHODS:
             raise TypeError(
-                f"the invariants do not support {action.method_name!r}: see harness.invariants.actions.MUTATING_METHODS"
+                f"the invariants do not support {action.method_name!r}: see harness.executor.MUTATING_METHODS"
             )
         lab, monitor = self.observer.lab, self.observer.monitor
         self.observer.catch_up()

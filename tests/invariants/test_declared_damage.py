@@ -5,17 +5,8 @@ from __future__ import annotations
 import pytest
 
 from harness.cluster import Database
-from harness.invariants import (
-    CATALOGUE,
-    RAFT,
-    Damage,
-    EndState,
-    Invariant,
-    Monitor,
-    OneClusterId,
-    Violation,
-    rate_damage,
-)
+from harness.invariants import CATALOGUE, RAFT, Damage, EndState, Invariant, Monitor, Violation, rate_damage
+from harness.invariants.raft_membership import OneClusterId
 from tests.support.views import healthy
 
 

@@ -9,9 +9,10 @@ import pytest
 
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
-from harness.invariants import END_STATE, ElectionSafety, EndState, Monitor, violations
+from harness.cluster.rollout_order import BRAKE
+from harness.invariants import END_STATE, EndState, Monitor, violations
 from harness.invariants.actions import OPERATOR, OperatorAction
-from harness.procedures import guarded
+from harness.invariants.raft import ElectionSafety
 from tests.support.messages import mentions
 from tests.support.views import Cluster, healthy
 
@@ -170,10 +171,7 @@ def test_leader_of_same_term_in_other_cluster_does_not_violate_election_safety()
 
 def test_resetting_min_ready_seconds_left_by_interrupted_run_is_not_reported() -> None:
     """A resumed run resets the value that the interrupted run had set. Other values must be preserved."""
-    assert (
-        violations(build_end_state(healthy(3), before=with_central_settings(min_ready_seconds=guarded.BRAKE).view()))
-        == []
-    )
+    assert violations(build_end_state(healthy(3), before=with_central_settings(min_ready_seconds=BRAKE).view())) == []
     detected = violations(build_end_state(healthy(3), before=with_central_settings(min_ready_seconds=10).view()))
     assert {violation.invariant for violation in detected} == {"P13"}
 

@@ -10,18 +10,11 @@ import pytest
 from harness.cluster import DATABASES, Database, NodeFiles
 from harness.cluster.client_history import History, Write
 from harness.cluster.raft_events import EntryAppended, EventSource, FileContents, FileOpened, ProcessExited, RaftEvent
-from harness.invariants import (
-    CATALOGUE,
-    LIVENESS_PROPERTIES,
-    PROCEDURE_PROPERTIES,
-    VALIDITY_PROPERTIES,
-    Ending,
-    EndState,
-    Grade,
-    Monitor,
-    OperatorAction,
-    RunContext,
-)
+from harness.invariants import CATALOGUE, EndState, Grade, Monitor, OperatorAction, RunContext
+from harness.invariants.actions import Ending
+from harness.invariants.liveness import LIVENESS_PROPERTIES
+from harness.invariants.procedure import PROCEDURE_PROPERTIES
+from harness.invariants.validity import VALIDITY_PROPERTIES
 from tests.support.messages import mentions
 from tests.support.raft_histories import A, B, C, D, Files, address, contents
 from tests.support.views import Cluster, healthy

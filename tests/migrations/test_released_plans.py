@@ -12,7 +12,8 @@ import pytest
 from click.testing import Result
 
 from harness.errors import ExitCode
-from harness.invariants import CATALOGUE, Grade, NoLostWrite
+from harness.invariants import CATALOGUE, Grade
+from harness.invariants.raft import NoLostWrite
 from harness.procedures.plan import load
 from tests.support.cli import OLD_NODE, error_message, ovnswap
 from tests.support.known_failures import KnownFailure, find_unlisted, stored_cases

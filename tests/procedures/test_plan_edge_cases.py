@@ -20,6 +20,7 @@ from harness.procedures.guarded import PlanOptions, readdress, retire
 from harness.procedures.plan import Plan, Target
 from harness.procedures.planning.validation import MENDED, check_reserved_label
 from harness.procedures.recovery.facts import ask_for_authoritative_copy
+from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.sources import report_unknown_terms
 from harness.procedures.repair import plan_kick_only, repair
 from harness.procedures.request import PlanRequest
@@ -189,7 +190,7 @@ def test_recover_does_not_bootstrap_stopped_database_if_all_members_have_its_fil
 def test_error_about_ambiguous_copies_names_their_nodes():
     view = healthy(3).view()
     copies = copy_on(A, commit=5, read=False), copy_on(B, index=8, commit=5), copy_on(C, index=4, commit=4)
-    unknown = report_unknown_terms(view, recover.DatabaseLoss(NB, copies, (), 1, 2, True), "recover")
+    unknown = report_unknown_terms(view, DatabaseLoss(NB, copies, (), 1, 2, True), "recover")
     assert mentions(unknown.seen, A, B, C)
     single_member_error = ask_for_authoritative_copy(view, {NB: (copy_on(B, members=(B,)),)})
     assert mentions(single_member_error.seen, B, A)

@@ -21,9 +21,10 @@ from harness.invariants import Monitor, RunContext
 from harness.operations.journals import AuditTrail
 from harness.procedures import steps
 from harness.procedures.plan import Plan, Target
-from harness.runner import Progress, RunResult, StepOutcome, run, write_probe
+from harness.runner import Progress, RunResult, run, write_probe
 from harness.runner.journal import FileJournal
 from harness.runner.recorder import RunRecorder
+from harness.runner.runner import StepOutcome
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer, end_state, last_copies
 from harness.runner.write_probe import ProbeHistory, WriteProbe
 from tests.support.cluster_descriptions import AT, build_cluster

@@ -18,9 +18,9 @@ from harness.executor import Executor, Reply
 from harness.procedures.advice.search import diagnose
 from harness.procedures.plan import Plan
 from harness.procedures.steps import AwaitInOrder, Backup, Kick, Label, Problem, Remove, Scale, ShowStatus, Step
-from harness.runner import MAX_ATTEMPTS, PRECONDITION_TIMEOUT, Pace, Progress, Runner, run
+from harness.runner import Pace, Progress, Runner, run
 from harness.runner.journal import FileJournal
-from harness.runner.runner import DEFAULT_RESUME_ADVICE
+from harness.runner.runner import DEFAULT_RESUME_ADVICE, MAX_ATTEMPTS, PRECONDITION_TIMEOUT
 from tests.support.messages import numbers_in, unresponsive
 from tests.support.stub_executor import MemoryJournal, StubExecutor
 from tests.support.views import LABEL, Cluster, healthy, names_of

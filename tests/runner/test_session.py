@@ -69,7 +69,7 @@ def test_session_rejects_unknown_mutation() -> None:
 
     with closing(create("sim", ClusterSpec(members=3, versions=V1_13_OVS_3_1))) as lab:
         session = MonitoredExecutor(lab)
-        with pytest.raises(TypeError, match=r"'reboot'.*actions\.MUTATING_METHODS"):
+        with pytest.raises(TypeError, match=r"'reboot'.*executor\.MUTATING_METHODS"):
             session.perform(ExecutorCall(reboot, OLD_NODE))
         assert (calls, session.acts) == ([], 0)
 

@@ -27,6 +27,7 @@ from harness.cluster.raft_events import RaftEvent
 from harness.cluster.runs.commands import CommandLog
 from harness.cluster.runs.recording import RecordedMessage
 from harness.cluster.spec import ClusterSpec
+from harness.cluster.switches import OVS_APP
 from harness.errors import BadInput, OvnswapError
 from harness.executor import Capability, Reply, Timing
 from harness.executors.call_reports import enable_call_reports
@@ -51,8 +52,6 @@ ADDRESS_CACHE_TTL = 1.0
 
 LATENCY_SAMPLE_INTERVAL = 1.0
 """The interval between measurements of this machine's timer latency, in seconds."""
-
-OVS_APP = "ovs"
 
 
 def run_lab_script(command: str, spec: ClusterSpec | None = None) -> str:

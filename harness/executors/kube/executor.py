@@ -480,7 +480,6 @@ class KubernetesExecutor(ClusterExecutor):
         return self.directories.bootstrap_cluster(node, database, source or database.file, target.address)
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
-        """See :func:`harness.executor.check_conversion`."""
         if not self._get_node(node).ready:
             return Reply(255, f"cannot access the files on {node} because the node is not Ready")
         return self.directories.check_conversion(node, source or database.file)

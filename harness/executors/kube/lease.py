@@ -42,7 +42,6 @@ RENEW_INTERVAL = 15.0
 """The renewal interval, in seconds."""
 
 _ANNOTATION_PREFIX = "ovnswap/"
-_RUNS_ANNOTATION = run_record.ANNOTATION
 _STOP_ANNOTATION = _ANNOTATION_PREFIX + "stop"
 STOPPING_ANNOTATION = "stopping"
 """The annotation of a reservation. It maps each node that may stop to its boot ID, as JSON."""
@@ -305,7 +304,7 @@ class LeaseLock:
                 replace(record, step=self._step) if (record.run_id, record.state) == own_key else record
                 for record in self.runs
             )
-            annotations[_RUNS_ANNOTATION] = run_record.dump(runs)
+            annotations[run_record.ANNOTATION] = run_record.dump(runs)
         spec = {
             "holderIdentity": f"{facts['who']}@{facts['host']}/{self.run_id}",
             "leaseDurationSeconds": duration,
@@ -405,7 +404,11 @@ def _clear_holder(api: ApiServerClient, namespace: str, item: Object) -> None:
     """
     runs = read_annotations(item).get("runs")
     _write_lease(
-        api, namespace, item, {_RUNS_ANNOTATION: runs} if runs else {}, {"leaseTransitions": _lease_transitions(item)}
+        api,
+        namespace,
+        item,
+        {run_record.ANNOTATION: runs} if runs else {},
+        {"leaseTransitions": _lease_transitions(item)},
     )
 
 

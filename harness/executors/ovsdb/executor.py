@@ -379,7 +379,6 @@ class OvsdbExecutor(FakeKubeExecutor[ProcessRuntime]):
         return Reply(0, str(path)) if reply.ok else reply
 
     def check_conversion(self, database: Database, node: str, source: str = "") -> Reply:
-        """See :func:`harness.executor.check_conversion`."""
         path = self.machines.require_machine(node).database_path(database).with_name(source or database.file)
         return self._run_on_machine(node, lambda _machine: self._convert(path, None))
 

@@ -18,11 +18,11 @@ from fake_raft.file import FileError, read
 from fake_raft.startup import StartRefused, open_file
 from harness.cluster import Database
 from harness.cluster.addresses import host_of, raft_address
+from harness.cluster.backups.backup_file import OVSDB_MAGIC
 from harness.cluster.spec import ClusterSpec, DatabaseFile
 from harness.errors import BadInput
 from harness.util.files import MIB, read_bounded
 
-FILE_MAGIC = b"OVSDB "
 COPY_ADVICE = "copy the file from a running member: /etc/origin/ovn/ovnnb_db.db or ovnsb_db.db"
 
 
@@ -40,7 +40,7 @@ class FileSummary:
 
 def is_database(content: bytes) -> bool:
     """Return whether ``content`` looks like a database file rather than pasted text."""
-    return content.startswith(FILE_MAGIC)
+    return content.startswith(OVSDB_MAGIC)
 
 
 def summarize_file(path: Path, ovs: str) -> FileSummary:

@@ -7,15 +7,10 @@ from collections.abc import Sequence
 
 from harness.cluster import CENTRAL, ClusterView, Database, Fact, Pod
 from harness.cluster.addresses import is_ip
+from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.steps import DeletePod, Step, command_lines
 from harness.util.quoting import Expression, clean, restrict_to_node, word
-
-DIRECTORY_IN_POD = "/etc/ovn"
-"""The database directory inside the ovn-central container, which is independent of the directory on the node.
-
-See the ``host-config-ovn`` volume mount in Kube-OVN's chart.
-"""
 
 
 def kubectl_with_namespace(view: ClusterView) -> str:
@@ -46,7 +41,7 @@ def query_status(view: ClusterView, database: Database, node: str) -> str:
 
 def save_file(view: ClusterView, database: Database, node: str) -> str:
     """Return a command that copies the unmodified database file out of the cluster."""
-    source = f"{pod_on(view, node)}:{DIRECTORY_IN_POD}/{database.file}"
+    source = f"{pod_on(view, node)}:{CONTAINER_DIRECTORY}/{database.file}"
     target = word(f"./{node}-{database.file}")
     return command_lines.with_private_files(f"kubectl cp {kubectl_with_namespace(view)} -c {CENTRAL} {source} {target}")
 
@@ -59,7 +54,7 @@ def set_files_aside(view: ClusterView, database: Database, node: str) -> tuple[s
     """
     pod = view.central_pod(node)
     if pod is not None and pod.phase == "Running" and not pod.reason:
-        command = in_pod(view, node, f"sh -c '{command_lines.set_aside(DIRECTORY_IN_POD, database)}'")
+        command = in_pod(view, node, f"sh -c '{command_lines.set_aside(CONTAINER_DIRECTORY, database)}'")
         # Retry, because the container of a kicked server crash-loops.
         return (f"until {command}; do sleep 1; done" if not pod.ready else command,)
     if view.knows(Fact.DIRECTORY):

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from harness.cluster import DATABASES, Database, DatabaseCopy, MemberStatus, Node
 from harness.cluster.preflight import Check
 from harness.procedures.plan import Plan
-from harness.procedures.recovery import sources as recovery_sources
 from harness.procedures.recovery.facts import RecoveryFacts
 from harness.procedures.recovery.losses import DatabaseLoss
+from harness.procedures.recovery.sources import order_members
 
 ServerFile = tuple[Database, Node]
 """The regular file of a database on a node."""
@@ -123,7 +123,7 @@ class NewCluster:
         """The members, in the order of NODE_IPS."""
         if self.sb_source is None:
             return [self.source_node, *self.others]
-        return recovery_sources.order_members(self.source_node, self.sb_source, self.others)
+        return order_members(self.source_node, self.sb_source, self.others)
 
 
 @dataclass(frozen=True, slots=True)

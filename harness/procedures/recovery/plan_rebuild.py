@@ -12,7 +12,6 @@ from harness.procedures import steps
 from harness.procedures.diagnosis.base import Files
 from harness.procedures.plan import Plan
 from harness.procedures.recovery import damaged_files
-from harness.procedures.recovery import sources as recovery_sources
 from harness.procedures.recovery.decisions import NewCluster
 from harness.procedures.recovery.facts import CopyChoice, RecoveryFacts, is_stopped, is_uninspected
 from harness.procedures.recovery.losses import DatabaseLoss
@@ -23,6 +22,7 @@ from harness.procedures.recovery.rebuild_checks import (
     describe_stopped_clusters,
     warn_about_damage,
 )
+from harness.procedures.recovery.sources import build_start_steps
 from harness.procedures.repair import build_node_ips_steps
 from harness.procedures.steps import Step
 
@@ -107,7 +107,7 @@ def build_server_steps(
     if empty_sb:
         yield from damaged_files.set_sb_aside(view, cluster.members)
     if cluster.sb_source is not None:
-        yield from recovery_sources.build_start_steps(view, cluster.members)
+        yield from build_start_steps(view, cluster.members)
     elif rebuilds_both:
         for number, node in enumerate(cluster.members, start=1):
             yield from start_member(view, node, number)

@@ -11,12 +11,12 @@ from harness.cluster.file_states import FileState
 from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis.base import Files
-from harness.procedures.recovery import sources as recovery_sources
 from harness.procedures.recovery.decisions import NewCluster
 from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.missing_copies import format_output_request, recommend_apply, request_node_files
 from harness.procedures.recovery.plan_parts import check_installation
+from harness.procedures.recovery.sources import describe_start_order
 from harness.util.durations import format_milliseconds
 from harness.util.phrases import join_names
 
@@ -120,7 +120,7 @@ def build_notes(view: ClusterView, cluster: NewCluster) -> Iterator[str]:
         files = [f"{db.file}.last-copy-ID-TIME" for db in cluster.databases if sources[db].name == name]
         yield f"the original data stays on {name} as {' and '.join(files)}"
     if cluster.sb_source is not None:
-        yield recovery_sources.describe_start_order(cluster.source_node, cluster.sb_source)
+        yield describe_start_order(cluster.source_node, cluster.sb_source)
 
 
 def _describe_source(view: ClusterView, loss: DatabaseLoss, source_node: Node) -> Iterator[str]:

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterator
 from harness.cluster import ClusterView
 from harness.cluster.backups.scripts import as_one_line
 from harness.cluster.preflight import LOW_DISK_SPACE, Acceptance
+from harness.cluster.sizes import MIB
 from harness.procedures.rules.base import (
     WITHHELD_BY_GUIDE,
     DepartureStep,
@@ -40,14 +41,13 @@ RULE = Precondition(
     script_functions=("low_disk_space",),
 )
 
-_MIB = 1 << 20
 RESERVE_MIB = 64
 """The space for the log entries that arrive before and during a compaction."""
 
 CHECK_SCRIPT = f"""free=$(df -B 1K --output=avail /etc/ovn | tail -n 1);
 nb=$(wc -c </etc/ovn/ovnnb_db.db) && sb=$(wc -c </etc/ovn/ovnsb_db.db) &&
   [ "$free" -ge 0 ] || exit 1;
-free=$((free / 1024)); needed=$(((nb + sb) / {_MIB} + {RESERVE_MIB}));
+free=$((free / 1024)); needed=$(((nb + sb) / {MIB} + {RESERVE_MIB}));
 state=enough; [ "$free" -ge "$needed" ] || state=low;
 echo "$state: $free MiB free, $needed MiB needed"
 """
@@ -61,8 +61,8 @@ def check_node(view: ClusterView, node: str) -> Problem | None:
     measured = [report.free_bytes for report in reports if report.free_bytes is not None]
     if not measured or acceptance in view.accepted:
         return None
-    free_mib = min(measured) // _MIB
-    needed_mib = sum(report.file_bytes or 0 for report in reports) // _MIB + RESERVE_MIB
+    free_mib = min(measured) // MIB
+    needed_mib = sum(report.file_bytes or 0 for report in reports) // MIB + RESERVE_MIB
     if free_mib >= needed_mib:
         return None
     return Problem(

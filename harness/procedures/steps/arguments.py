@@ -15,6 +15,7 @@ from typing import Any
 
 from harness.cluster import Database
 from harness.cluster.addresses import host_of, is_ip
+from harness.cluster.workload_fields import ADDRESS_VARIABLES
 
 _OBJECT_NAME = r"[a-z0-9]([-.a-z0-9]*[a-z0-9])?"
 _LABEL_NAME = r"[A-Za-z0-9]([-_.A-Za-z0-9]*[A-Za-z0-9])?"
@@ -163,8 +164,6 @@ ADDRESS_FIELDS = frozenset(
 )
 """The fields that contain only IP addresses, and never a node name."""
 
-_ADDRESS_VARIABLES = ("NODE_IPS", "OVN_DB_IPS")
-
 
 def normalize_arguments(step: Any) -> None:
     """Store each argument of ``step`` in its standard form. Raise :class:`InvalidStepArgument` if one is invalid.
@@ -187,7 +186,7 @@ def normalize_arguments(step: Any) -> None:
 
 
 def _find_form(step: Any, name: str) -> ArgumentForm:
-    if name == "addresses" and getattr(step, "variable", "NODE_IPS") not in _ADDRESS_VARIABLES:
+    if name == "addresses" and getattr(step, "variable", "NODE_IPS") not in ADDRESS_VARIABLES:
         return _TEXTS  # SetEnv can also set a variable that does not hold addresses.
     if name == "seconds" and hasattr(step, "workload"):
         return _COUNT  # Kubernetes accepts only an integer as minReadySeconds.

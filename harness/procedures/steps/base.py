@@ -208,7 +208,7 @@ class Step:
     def undo(self, view: ClusterView) -> str:
         """Return the command that undoes only this step, or else :attr:`undone`.
 
-        Whether that command is safe depends on the other steps, which ``report/exports/rollback.py`` decides.
+        Whether that command is safe depends on the other steps, which ``harness/export/rollback.py`` decides.
         """
         return self.undone.format(self)
 

@@ -291,5 +291,5 @@ def test_lock_writes_current_step_only_to_own_run_record(lab, real) -> None:
     real.lock.current_step = "2/25 back up"
     real.lock.save_runs((earlier, RunRecord(real.lock.run_id, "remove", THIRD)))
     notes = lab.kube.store.get("Lease", "kube-system", lease.LEASE_NAME)["metadata"]["annotations"]
-    steps = {item.run_id: item.step for item in run_record.load(notes[lease._RUNS_ANNOTATION])}
+    steps = {item.run_id: item.step for item in run_record.load(notes[run_record.ANNOTATION])}
     assert steps == {"earlier": "31/31 last", real.lock.run_id: "2/25 back up"}

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, Report
+from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.kube_ovn_releases import parse_release
 from harness.cluster.preflight import Check
 from harness.cluster.raft_status import has_no_cluster
@@ -60,7 +61,7 @@ def _standalone_finding(view: ClusterView, database: Database, unclustered: Sequ
             databases=(database.value,),
             forbids_all=True,
         )
-    file = f"{advice_commands.DIRECTORY_IN_POD}/{database.file}"
+    file = f"{CONTAINER_DIRECTORY}/{database.file}"
     return Observation(
         f"{database} is not running as a clustered database on {names}",
         "a standalone database has no replicas and no members to change",

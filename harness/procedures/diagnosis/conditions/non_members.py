@@ -18,6 +18,7 @@ from harness.cluster.database_copy import (
     keep_leader_options,
     recover_from,
 )
+from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.preflight import Advice, Check, CopyRecovery, FileComparison, UnreadCopies
 from harness.cluster.raft_status import has_no_cluster
 from harness.procedures.advice.remedy import Remedy, request_output
@@ -121,7 +122,7 @@ def _last_copy_finding(view: ClusterView, node: str, copies: list[DatabaseCopy],
         advice.format(),
         (
             *saved,
-            *(advice_commands.in_pod(view, name, f"ls {advice_commands.DIRECTORY_IN_POD}") for name in uninspected),
+            *(advice_commands.in_pod(view, name, f"ls {CONTAINER_DIRECTORY}") for name in uninspected),
         ),
         tuple(
             f"{copy.database}: {describe_copies([copy])}; {name} leads cluster {(status.cluster_id or '')[:4]}, "
@@ -313,7 +314,7 @@ def _advise_on_running_holders(
 
 def _build_cluster_id_commands(view: ClusterView, database: Database, nodes: list[str]) -> tuple[str, ...]:
     """Return the commands that print the cluster ID of the files on ``nodes``, if the view is incomplete."""
-    tool = f"ovsdb-tool db-cid {advice_commands.DIRECTORY_IN_POD}/{database.file}"
+    tool = f"ovsdb-tool db-cid {CONTAINER_DIRECTORY}/{database.file}"
     placed = [name for name in nodes if view.central_pod(name) or not pods_are_listed(view)]
     return tuple(advice_commands.in_pod(view, name, tool) for name in placed) if view.unknown else ()
 

@@ -90,7 +90,7 @@ def detect_low_memory_limit(view: ClusterView, files: Files) -> Iterator[Check]:
     can_restart = _can_restart_pods(view)
     if not can_restart:
         todo += ", so wait until the cluster has at least three members and all are healthy"
-    helm_advice = installers.describe_setting(installers.MEMORY_LIMIT_VALUE, target)
+    helm_advice = installers.describe_helm_value(installers.MEMORY_LIMIT_VALUE, target)
     yield Observation(
         f"with {sizes}, {CENTRAL} is expected to need {peak_mib} MiB of memory, but its limit is {limit // MIB} MiB",
         "the kernel may kill the leader while a restarted pod downloads the databases",
@@ -132,7 +132,7 @@ def detect_short_northd_probe(view: ClusterView, files: Files) -> Iterator[Check
     target_ms = max(SUGGESTED_PROBE_MS, round(seconds) * 2000)
     basis = " if its probe interval has the default value" if view.northd_probe_ms is None else ""
     command = f"ovn-nbctl --no-leader-only set {northd.PROBE_INTERVAL_OPTION}={target_ms}"
-    helm_advice = installers.describe_setting(installers.NORTHD_PROBE_INTERVAL_VALUE, target_ms)
+    helm_advice = installers.describe_helm_value(installers.NORTHD_PROBE_INTERVAL_VALUE, target_ms)
     yield Observation(
         f"with a file of {sizes.of(database)} MiB, the leader of {database} is expected to need {seconds:.1f} s to "
         f"reply to a new ovn-northd, which disconnects after {2 * interval_ms / 1000:g} s{basis}",

@@ -14,6 +14,7 @@ from harness.cluster.database_copy import is_foreign, reason_to_keep_files
 from harness.cluster.evidence import SymptomKind
 from harness.cluster.file_checks import get_file_damage, has_other_cluster_id
 from harness.cluster.file_states import FileState
+from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.preflight import LOW_DISK_SPACE, REFUSED, WARN, Check
 from harness.procedures.diagnosis import advice_commands
 from harness.procedures.diagnosis.advice_forecast import describe_pod_restart
@@ -118,7 +119,7 @@ def detect_cluster_id_mismatch(view: ClusterView, files: Files) -> Iterator[Chec
     for report in view.reports:
         if report.status is None or not has_other_cluster_id(report.status):
             continue
-        database, name, directory = report.database, report.node, advice_commands.DIRECTORY_IN_POD
+        database, name, directory = report.database, report.node, CONTAINER_DIRECTORY
         keep = f"ln {directory}/{database.file} {directory}/other-cluster-{database}-{report.status.log_end}.db"
         compact = f"ovn-appctl -t {database.control} ovsdb-server/compact {database.schema}"
         yield Observation(
@@ -167,7 +168,7 @@ def detect_full_disk(view: ClusterView, files: Files) -> Iterator[Check]:
                 f"free up disk space on {report.node}, then restart its pod{stall}",
                 (
                     *stopped,  # Stop the monitor first, or it would replace the nb file with a truncated copy.
-                    advice_commands.in_pod(view, report.node, f"df -h {advice_commands.DIRECTORY_IN_POD}"),
+                    advice_commands.in_pod(view, report.node, f"df -h {CONTAINER_DIRECTORY}"),
                     advice_commands.restart_command(view, report.node, DATABASES),
                     advice_commands.wait_for_member(view, database, host),
                     *started,
@@ -268,7 +269,7 @@ def detect_stale_files(view: ClusterView, files: Files) -> Iterator[Check]:
             "a server that starts with these files crash-loops or joins with a stale server ID",
             todo,
             commands,
-            tuple(f"{advice_commands.DIRECTORY_IN_POD} of {node.name}: {name}" for name in names),
+            tuple(f"{CONTAINER_DIRECTORY} of {node.name}: {name}" for name in names),
             (node.address,),
         )
 

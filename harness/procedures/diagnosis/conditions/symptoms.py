@@ -8,6 +8,7 @@ from dataclasses import replace
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, health
 from harness.cluster.evidence import Symptom, SymptomKind
 from harness.cluster.file_checks import NOT_LISTED, get_file_damage
+from harness.cluster.installation import CONTAINER_DIRECTORY
 from harness.cluster.preflight import REFUSED, Check, OutputRequest
 from harness.cluster.transfer_risk import can_transfer_stop_leader
 from harness.procedures.diagnosis import advice_commands
@@ -35,9 +36,7 @@ def _on_nodes(symptoms: list[Symptom]) -> str:
 
 
 def _check_file_command(view: ClusterView, database: Database, node: str) -> str:
-    return advice_commands.in_pod(
-        view, node, f"ovsdb-tool check-cluster {advice_commands.DIRECTORY_IN_POD}/{database.file}"
-    )
+    return advice_commands.in_pod(view, node, f"ovsdb-tool check-cluster {CONTAINER_DIRECTORY}/{database.file}")
 
 
 @condition("file-check-failed")

@@ -43,7 +43,7 @@ def tls_off(view: ClusterView, files: Files) -> Iterator[Check]:
             f"ENABLE_SSL of {CENTRAL} was set to false after the databases were created; "
             "each pod restart disconnects another member",
             "do not restart any pod; set ENABLE_SSL back to true for all Kube-OVN workloads, and the members will "
-            f"reconnect without data loss. With Helm, {installers.describe_setting(installers.TLS_VALUE, 'true')}",
+            f"reconnect without data loss. With Helm, {installers.describe_helm_value(installers.TLS_VALUE, 'true')}",
             evidence=(f"ENABLE_SSL of {CENTRAL}: false", f"{' and '.join(names)}: members at ssl: addresses"),
             databases=names,
             forbids_all=True,
@@ -93,7 +93,7 @@ def tls_switched(view: ClusterView, files: Files) -> Iterator[Check]:
             f"ENABLE_SSL of {CENTRAL} was set to true after the databases were created, "
             "and existing servers keep their tcp: addresses",
             "set ENABLE_SSL back to false for all Kube-OVN workloads. With Helm, "
-            f"{installers.describe_setting(installers.TLS_VALUE, 'false')}. To keep TLS, "
+            f"{installers.describe_helm_value(installers.TLS_VALUE, 'false')}. To keep TLS, "
             "rebuild the databases: ovnswap explain tls-switched",
             evidence=(f"ENABLE_SSL of {CENTRAL}: true", f"{' and '.join(names)}: members at tcp: addresses"),
             databases=names,

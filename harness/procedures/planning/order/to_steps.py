@@ -6,10 +6,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, ClusterView, Database, placement, rollout_order
+from harness.cluster.rollout_order import BRAKE
 from harness.cluster.running_releases import find_deleting_release
 from harness.procedures import steps
 from harness.procedures.plan import find_write_clients
 from harness.procedures.planning.order import from_view, kubernetes
+from harness.procedures.planning.order.from_view import STALE_MEMBER_SUFFIX
 from harness.procedures.planning.order.model import (
     KICKS,
     NO_NODES,
@@ -31,13 +33,10 @@ from harness.procedures.planning.order.model import (
 from harness.procedures.planning.order.search import OrderSearch, SearchResult, find_best_order
 from harness.procedures.steps import Step
 
-STALE_MEMBER_SUFFIX = from_view.STALE_MEMBER_SUFFIX
 NODE_COMMANDS = (*KICKS, CommandKind.UNLABEL, CommandKind.LABEL, CommandKind.KEEP, CommandKind.ROLL)
 """The commands whose argument is a node."""
 ROLLOUT_STEPS = (steps.KeepPodForLast, steps.KeepTogether, steps.RollNextPod)
 """The steps that each rollout needs again. After an interrupted change, a plan can have two rollouts."""
-
-BRAKE = rollout_order.BRAKE
 
 
 @dataclass(frozen=True, slots=True)
