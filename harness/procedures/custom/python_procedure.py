@@ -25,6 +25,7 @@ from harness.procedures.plan import PYTHON_REFERENCE, Plan, load
 from harness.procedures.steps import Step
 from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import require_database_directory, set_origin
+from harness.util.shipped import PACKAGE
 
 if TYPE_CHECKING:
     from harness.procedures.membership import PlanOptions
@@ -33,7 +34,6 @@ VERBS = ("remove", "add", "replace")
 """The membership changes that a Python procedure can implement."""
 
 HOW_TO_PAGE = "see ovnswap explain python-plans"
-_OUR_PACKAGE = Path(__file__).parents[1]
 
 
 class ProcedureError(OvnswapError):
@@ -169,7 +169,7 @@ class PythonProcedure:
         """Return `` at FILE:LINE`` for the innermost frame of ``error`` in the user's code, or "" if there is none."""
         for frame in reversed(traceback.extract_tb(error.__traceback__)):
             path = Path(frame.filename)
-            is_library = path.is_relative_to(_OUR_PACKAGE) or "site-packages" in path.parts
+            is_library = path.is_relative_to(PACKAGE) or "site-packages" in path.parts
             if path.is_relative_to(self.directory) and not is_library:
                 return f" at {path.relative_to(self.directory)}:{frame.lineno}"
         return ""
