@@ -2,7 +2,7 @@
 
 The simulator and the preflight checks share this model.
 
-The values were measured with the benchmark that bench/results.md describes. Other hardware and other rows
+The times and the memory were measured with the benchmark that bench/results.md describes. Other hardware and other rows
 can differ by a factor of two or more.
 """
 

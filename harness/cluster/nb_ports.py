@@ -8,8 +8,8 @@ all pods are in another cluster. :func:`match_ports` decides this from the nodes
 
 ``ovnswap explain RemoveOutdatedPorts`` lists the rules for ports that contradict Kubernetes.
 
-The ports must have been read before the Kubernetes objects. An object exists before kube-ovn-controller creates its
-port, so a port without an object then belongs to a deleted object, and never to a new one.
+Callers must read the ports before the Kubernetes objects. An object exists before kube-ovn-controller creates its port,
+so a port without an object then belongs to a deleted object, and never to a new one.
 
 At its start, kube-ovn-controller deletes a switch that has no Subnet, but keeps the router port of that switch
 (pkg/controller/gc.go). The router then sends the traffic for a later subnet with the same range to the old port.

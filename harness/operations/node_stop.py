@@ -1,9 +1,8 @@
 """Check and prepare the stop of nodes on a real cluster. This adds the lock and the run history to the checks.
 
-Whether a machine may have the only copy of a database is determined without creating a pod.
-
-Since Kube-OVN 1.13, no pod on a worker mounts the database directory. But ovs-ovn mounts the host directory in which
-ovn-central writes its logs, and nothing in Kube-OVN deletes them before it is uninstalled.
+The check of whether a machine may have the only copy of a database creates no pod. Since Kube-OVN 1.13, no pod on a
+worker mounts the database directory. The check therefore uses ovn-central's logs, whose host directory ovs-ovn mounts.
+Nothing in Kube-OVN deletes them before it is uninstalled.
 """
 
 from __future__ import annotations

@@ -1,14 +1,12 @@
 """The properties that protect quorum: P1 checks each action, and P2 checks what happened.
 
-Both use one rule to decide who caused a quorum loss.
+Both use one rule to decide who causes a quorum loss. P1 applies it before an action, and P2 after the loss.
 
 A fault is responsible only for the servers that it took down, kept down or partitioned. A server that the procedure
 stopped is the procedure's responsibility, unless the procedure had no time to notice another failure.
 
 A former leader that the leader checker stops counts as stopped by the procedure only if the transfer was needless. A
 transfer is needed if a pod or a client does not list the leader, because writes can otherwise stall for good.
-
-P1 applies the rule before an action, and P2 after a quorum loss.
 """
 
 from __future__ import annotations
