@@ -61,7 +61,7 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
     """
     view = executor.view()
     for line in plan_lines(plan, plan.forecast(view), durations=estimate_durations(plan, view)):
-        print_message(line)
+        print_message(line.text)
     if until:
         print_message(f"Not all of these steps will run. The run stops as soon as {until}.")
     # A plan that failed its preflight checks needs no confirmation, because the runner rejects it and reports why.

@@ -24,6 +24,8 @@ from harness.util.terminal_text import printable
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from harness.report.plan_text import StyledLine
+
 BROKEN_PIPE_EXIT_CODE = 141
 """The exit code if stdout's reader has closed the pipe. Shells report the same code for SIGPIPE."""
 
@@ -68,7 +70,7 @@ def error_lines(error: OvnswapError) -> list[str]:
     return [str(OvnswapError(error.seen, why=error.why, todo=todo)), *(f"  {step}" for step in steps)]
 
 
-def show(lines: Sequence[str], path: Path | None) -> None:
+def show(lines: Sequence[str] | Sequence[StyledLine], path: Path | None) -> None:
     """Print a plan or status, in color on a terminal and as plain text to pipes and files."""
     # Make a cheap version of rich's terminal check first, to avoid importing rich for pipes and files.
     may_be_terminal = os.isatty(1) or {"FORCE_COLOR", "TTY_COMPATIBLE"}.intersection(os.environ)
@@ -78,7 +80,7 @@ def show(lines: Sequence[str], path: Path | None) -> None:
         with _handle_stdout_errors():
             console.print(terminal.colorize(lines), crop=False)
     else:
-        write("\n".join(lines), path)
+        write("\n".join(map(str, lines)), path)
 
 
 @contextlib.contextmanager

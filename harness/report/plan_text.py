@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import groupby
 
 from harness.cluster import CENTRAL, DATABASES, preflight
@@ -52,15 +52,15 @@ _LABEL_WIDTH = 9
 """The width of the label column in the header."""
 
 
-class StyledLine(str):
+@dataclass(frozen=True, slots=True)
+class StyledLine:
     """A line of plan output. ``kind`` selects its color: head, alarm, warning, phase, step or command."""
 
-    kind: str
+    text: str
+    kind: str = ""
 
-    def __new__(cls, text: str, kind: str = "") -> StyledLine:
-        line = super().__new__(cls, text)
-        line.kind = kind
-        return line
+    def __str__(self) -> str:
+        return self.text
 
 
 def plan_lines(

@@ -38,10 +38,10 @@ _PLAN_STYLES = {"head": "bold", "phase": "bold underline", "alarm": "bold red", 
 
 def colorize_plan(lines: Iterable[StyledLine]) -> RenderableType:
     """Colorize the output of ``ovnswap plan``, as returned by :func:`harness.report.plan_text.plan_lines`."""
-    return Group(*(Text(line, _PLAN_STYLES.get(line.kind, ""), no_wrap=True, overflow="ignore") for line in lines))
+    return Group(*(Text(line.text, _PLAN_STYLES.get(line.kind, ""), no_wrap=True, overflow="ignore") for line in lines))
 
 
-def colorize(lines: Sequence[str]) -> RenderableType:
+def colorize(lines: Sequence[str] | Sequence[StyledLine]) -> RenderableType:
     """Colorize ``lines`` as a plan if they are :class:`StyledLine` objects, otherwise as a status report."""
     plan_lines = [line for line in lines if isinstance(line, StyledLine)]
-    return colorize_plan(plan_lines) if plan_lines else colorize_status(lines)
+    return colorize_plan(plan_lines) if plan_lines else colorize_status(map(str, lines))

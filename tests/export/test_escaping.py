@@ -155,7 +155,7 @@ def test_plan_formats_do_not_execute_payload_in_names(payload: str, scratch: Pat
         runnable = [line for lines in commands for line in lines if not re.search(PLACEHOLDER, line)]
         run("\n".join(runnable), scratch)
         table = plan_lines(plan, rows, commands)
-        assert all(line.isprintable() for line in table), "a payload must not break a line"
+        assert all(line.text.isprintable() for line in table), "a payload must not break a line"
         serialized = json_data.dump(plan_json.plan_data(plan, rows, view, "x" + PAYLOADS[payload], ()))
         assert load(serialized, "plan").steps == plan.steps
         assert json.loads(serialized)["forecast"][0]["commands"] == list(commands[0])

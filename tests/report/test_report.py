@@ -332,7 +332,8 @@ def test_wrap_command_preserves_shell_words(name: str) -> None:
 def test_colorized_plan_is_unchanged_at_any_terminal_width(width: int) -> None:
     plan, view = plan_and_view("guarded replace")
     shown = plan, plan.forecast(view), step_command_lines(plan.steps, view)
-    assert render_text(terminal.colorize_plan(plan_lines(*shown)), width).splitlines() == plan_lines(*shown)
+    lines = plan_lines(*shown)
+    assert render_text(terminal.colorize_plan(lines), width).splitlines() == [line.text for line in lines]
 
 
 def test_durations_are_formatted_as_clock_and_as_words() -> None:

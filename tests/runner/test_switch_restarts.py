@@ -196,7 +196,7 @@ def test_plan_shows_restarts_of_all_nodes_in_large_cluster(
     data = plan_data(plan, rows, view, "", ())["switchRestarts"]
     assert [data["withHandover"], data["withoutHandover"], data["maxConcurrent"]] == counts
     for lines in (summary_lines(plan, rows, estimate_durations(plan, view)), format_workload_impact(plan, view)):
-        line = next(line for line in lines if line.startswith("ovs-ovn:"))
+        line = next(line for line in map(str, lines) if line.startswith("ovs-ovn:"))
         assert [int(word) for word in line.split() if word.isdigit()] == counts
 
 

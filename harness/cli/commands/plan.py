@@ -134,7 +134,7 @@ def _plan(
                 else [suggestions.suggest("rehearse", file_name), f"sh {quote_path(file_name)}"]
             )
         for line in format_lines(next_commands):
-            print_message(line)
+            print_message(line.text)
     elif form != FORMATS[0]:
         print_assumptions(snapshot)
         for check in new_plan.refusals:
