@@ -117,7 +117,7 @@ class EvidenceFinder:
             for name, row in pods.items()
             for message in row.pod.messages
         ]
-        # Events have no timestamps. Unless their pod is failing, staleness.py rates them by their place in the input.
+        # Events have no timestamps. Unless their pod is failing, caveats.py rates them by their place in the input.
         failing = {name for name, row in pods.items() if not row.pod.ready}
         found = [item for item in self._found if item.origin is not _Origin.EVENT or item.pod in failing]
         current, old = [], []

@@ -1,8 +1,8 @@
 """Find container logs and pod states in the input, and interpret well-known log lines.
 
 These facts remain available when no ovn-central container runs. Logs and command output also show the problems of
-clients, ovn-northd and leader labels. :mod:`harness.cluster.logs` rates the other lines of ovsdb-server and
-ovn-central.
+clients, ovn-northd and leader labels. :mod:`harness.cluster.log_lines` rates the other lines of ovsdb-server
+and ovn-central.
 """
 
 from __future__ import annotations

@@ -37,7 +37,7 @@ _TIMEOUT = 300.0
 def open_lab(case: Case, backend: str = "sim", tape: Tape | None = None) -> LabExecutor:
     """Create a lab for ``case``. The caller must close it.
 
-    Raises the errors of :func:`harness.executors.create`, and :class:`harness.executor.WaitTimeout` if the lab does
+    Raises the errors of :func:`harness.executors.create`, and :class:`harness.errors.WaitTimeout` if the lab does
     not settle.
     """
     lab = executors.create(backend, case.spec, tape=tape if tape is not None else case.tape())

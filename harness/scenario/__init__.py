@@ -1,6 +1,6 @@
 """The API for writing scenarios: run a plan or any other code while a client writes, and check the outcome.
 
-See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a first scenario that uses this module.
+See ``docs/how-to/write-a-scenario.md`` for a guide. ``ovnswap init`` writes a first scenario that uses this API.
 """
 
 from __future__ import annotations

@@ -83,7 +83,7 @@ OPTIONS: dict[str, HelmOption] = {
     ),
     # The lab behaves as if this were set, because it runs no hooks.
     "no-hooks": HelmOption(_HARMLESS),
-    # The lab always overwrites a value that kubectl has changed. field_conflicts.py decides when Helm 4 does the same.
+    # The lab always overwrites a value that kubectl has changed. command.py decides when Helm 4 does the same.
     "force-conflicts": HelmOption(_MODELED, needs_helm_4=True),
     "server-side": HelmOption(_MODELED, takes_value=True, needs_helm_4=True),
     "devel": HelmOption(_NOT_MODELED, reason="it can select a prerelease of the chart"),

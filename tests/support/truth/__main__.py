@@ -58,8 +58,10 @@ def run_situations(options: argparse.Namespace) -> int:
 README_TEMPLATE = """\
 # Accuracy of findings and plans for pasted output
 
-These tests compare ovnswap's conclusions from pasted output with the true state of a simulated cluster. Each situation
-has these stages:
+The tests in this directory cover `harness/pasted`. Most of them check one kind of input.
+
+`test_true_state.py` compares ovnswap's conclusions from pasted output with the true state of a simulated cluster. Each
+situation has these stages:
 
 1. Generate a cluster with 1 to 5 members and Kubernetes 1.20 to 1.36. Labels, directories and namespaces vary.
 2. In most situations, inject a fault or interrupt a change.
