@@ -21,7 +21,7 @@ from harness.lab import Lab
 from harness.procedures import documented
 from harness.runner import Pace
 from harness.runner.session import MonitoredExecutor, end_state
-from harness.scenario import session as scenario_session
+from harness.scenario.session import REPLICATION_DELAY, wait_until_healthy
 
 pytestmark = pytest.mark.ovn(backends=["sim"])
 
@@ -61,9 +61,9 @@ def check_data_safety(
         note(f"{attempt.outcome}: {attempt.reason}")
         cluster.sleep(max([0.0, *(event.after for event in events)]))
         with suppress(WaitTimeout):  # A run that stopped halfway can leave the cluster unhealthy.
-            scenario_session.wait_until_healthy(cluster)
+            wait_until_healthy(cluster)
         history = client.stop()
-        cluster.sleep(scenario_session.REPLICATION_DELAY)
+        cluster.sleep(REPLICATION_DELAY)
 
         session.view()
         raft_properties = {prop.id for prop in RAFT}

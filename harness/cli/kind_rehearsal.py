@@ -24,16 +24,32 @@ from harness.executors.kind import host, installation, lab_script, lifecycle
 from harness.executors.kind.faults import SUPPORTED_FAULTS
 from harness.executors.kind.lab_script import MAX_NODES
 from harness.rehearsal import campaign, receipt
-from harness.rehearsal import comparison as rehearsal_comparison
 from harness.rehearsal.campaign import RehearsalRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.comparison import Comparison, Prediction
+from harness.rehearsal.comparison import (
+    Comparison,
+    ComparisonListener,
+    Prediction,
+    choose_riskiest,
+    compare_cases,
+    list_candidates,
+    list_required_nodes,
+    predict,
+    simulate_steps,
+)
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS, OLD_FILES
 from harness.rehearsal.verdict import Verdict
 from harness.report import json_data
-from harness.report.rehearsal import comparison as comparison_report
+from harness.report.rehearsal.comparison import (
+    INCONCLUSIVE,
+    ComparisonReport,
+    comparison_data,
+    comparison_lines,
+    describe_case,
+    describe_result,
+)
 from harness.report.wording import format_count
 from harness.runner.recorder import RunRecorder
 from harness.util.durations import format_rough_duration
@@ -53,7 +69,7 @@ UNSUPPORTED_INITIAL_FAULTS = ("node-deleted", "new-address", "retried-write", OL
 EXIT_CODES = {
     receipt.INCOMPLETE: ExitCode.OK,
     receipt.FAILED: ExitCode.FAILED,
-    comparison_report.INCONCLUSIVE: ExitCode.INCONCLUSIVE,
+    INCONCLUSIVE: ExitCode.INCONCLUSIVE,
 }
 
 USE_OTHER_BACKEND = "use --backend sim or ovsdb"
@@ -115,7 +131,7 @@ def _validate_case(case: Case) -> None:
     if case.request.verb == PlanVerb.RESTORE:
         why = "the backup belongs to another installation"
         raise BadInput("a restore cannot be rehearsed on kind", why=why, todo=USE_OTHER_BACKEND)
-    if (required := len(rehearsal_comparison.list_required_nodes(case))) > MAX_NODES:
+    if (required := len(list_required_nodes(case))) > MAX_NODES:
         problem = f"the kind cluster has only {MAX_NODES} nodes, but this rehearsal requires {required}"
         raise BadInput(problem, todo=USE_OTHER_BACKEND)
     if case.spec.deleted:
@@ -155,7 +171,7 @@ def _choose_cases(
     case = request.case
     # The control planes are the first nodes. Unless there are three, stopping one makes the API server unavailable.
     is_redundant = control_planes >= lifecycle.REDUNDANT_CONTROL_PLANES
-    critical_nodes = [] if is_redundant else rehearsal_comparison.list_required_nodes(case)[:control_planes]
+    critical_nodes = [] if is_redundant else list_required_nodes(case)[:control_planes]
 
     def stops_api_server(kinds: frozenset[FaultKind], nodes: Sequence[str]) -> bool:
         return bool(kinds & lifecycle.NODE_STOPPING_FAULTS) and any(node in critical_nodes for node in nodes)
@@ -164,9 +180,9 @@ def _choose_cases(
         return not stops_api_server(get_fault(fault.fault_name).kinds, [fault.node])
 
     if options.runs:
-        candidates = rehearsal_comparison.list_candidates(case, fault_types, options.runs, is_allowed)
+        candidates = list_candidates(case, fault_types, options.runs, is_allowed)
         print_message(f"simulating {format_count(len(candidates), 'case')} to find the riskiest")
-        predictions = rehearsal_comparison.choose_riskiest(candidates, options.runs)
+        predictions = choose_riskiest(candidates, options.runs)
     else:
         predictions = [_predict_single_case(case)]
     if not predictions:
@@ -182,12 +198,12 @@ def _choose_cases(
 
 
 def _predict_single_case(case: Case) -> Prediction:
-    step_count = len(rehearsal_comparison.simulate_steps(case))
+    step_count = len(simulate_steps(case))
     for fault in case.planned_faults:
         if not 1 <= fault.step <= step_count:
             todo = f"choose a step from 1 to {step_count}"
             raise BadInput(f"--at {fault}: the plan has no step {fault.step}", todo=todo)
-    prediction = rehearsal_comparison.predict(case, Controls())
+    prediction = predict(case, Controls())
     if prediction.summary.verdict is Verdict.VOID:
         raise BadInput("the fault had no effect in the simulator", todo="choose another step, position or node")
     return prediction
@@ -200,7 +216,7 @@ def _announce(predictions: Sequence[Prediction]) -> None:
         "plus the time to download or build images"
     )
     for number, prediction in enumerate(predictions, 1):
-        print_message(f"  {number}. {comparison_report.describe_case(prediction.summary.case)}")
+        print_message(f"  {number}. {describe_case(prediction.summary.case)}")
 
 
 def _is_release_requested(options: RehearseOptions) -> bool:
@@ -224,7 +240,7 @@ def _select_chart_release(spec: ClusterSpec) -> dict[str, str]:
 # -- Running the cases --
 
 
-class _Progress(rehearsal_comparison.ComparisonListener):
+class _Progress(ComparisonListener):
     """Prints the progress of the runs, and remembers the lab's node names and releases for the report."""
 
     def __init__(self, total: int, *, is_emulated: bool) -> None:
@@ -235,9 +251,7 @@ class _Progress(rehearsal_comparison.ComparisonListener):
         self.versions: Versions | None = None
 
     def start_case(self, number: int, case: Case) -> None:
-        print_message(
-            f"case {number} of {self._total}: {comparison_report.describe_case(case)}; installing ovn-central"
-        )
+        print_message(f"case {number} of {self._total}: {describe_case(case)}; installing ovn-central")
 
     def use_lab(self, names: Mapping[str, str], view: ClusterView) -> None:
         self.node_names.update(names)
@@ -270,16 +284,12 @@ def _run_cases(
     is_interrupted = False
     comparisons: list[Comparison] = []
     try:
-        for comparison in rehearsal_comparison.compare_cases(
-            predictions, lambda: executors.create(BACKEND, spec), progress
-        ):
+        for comparison in compare_cases(predictions, lambda: executors.create(BACKEND, spec), progress):
             comparisons.append(comparison)
-            print_message(
-                f"case {len(comparisons)} of {len(predictions)}: {comparison_report.describe_result(comparison)}"
-            )
+            print_message(f"case {len(comparisons)} of {len(predictions)}: {describe_result(comparison)}")
     except KeyboardInterrupt:
         is_interrupted = True
-    report = comparison_report.ComparisonReport(
+    report = ComparisonReport(
         BACKEND,
         f"{chosen}{progress.releases}",
         progress.node_names,
@@ -289,9 +299,7 @@ def _run_cases(
         versions=progress.versions,
     )
     if options.form == "json":
-        write_with_fallback(json_data.dump(comparison_report.comparison_data(report)), options.path)
+        write_with_fallback(json_data.dump(comparison_data(report)), options.path)
     else:
-        write_with_fallback(
-            "\n".join(comparison_report.comparison_lines(report, details=options.details)), options.path
-        )
+        write_with_fallback("\n".join(comparison_lines(report, details=options.details)), options.path)
     return ExitCode.INTERRUPTED if is_interrupted else EXIT_CODES[report.verdict]

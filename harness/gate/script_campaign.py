@@ -66,7 +66,6 @@ from harness.report.rehearsal.stalls import format_run_stalls
 from harness.report.rehearsal.text import event_log_lines
 from harness.report.switch_text import format_run_restarts, format_switch_facts, serialize_restarts
 from harness.runbooks import reader
-from harness.runbooks.error_tags import RunbookProblem
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
 from harness.runbooks.execution.script_run import run_script
 from harness.runbooks.execution.supervisor import SERVER_STOP_SECONDS
@@ -75,7 +74,7 @@ from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.lint import ERROR, LINE_RULES, NO_TIMEOUT, ROOT_CAUSE_RULES, RULES, WARNING, LintFinding, lint
 from harness.runbooks.lint.rules import NOT_REACHED, NOT_TRIED, WILL_FAIL, build_line_finding
 from harness.runbooks.player import READING_SECONDS
-from harness.runbooks.runbook import Runbook, RunbookStep, format_execution_method
+from harness.runbooks.runbook import Runbook, RunbookProblem, RunbookStep, format_execution_method
 from harness.runbooks.stub_rules import suggest_stubs
 from harness.runbooks.tracer import find_script_branches
 from harness.runner.explain.remedies import CHECK_BEFORE_STOP

@@ -13,7 +13,6 @@ from harness.cluster.evidence import SymptomKind
 from harness.cluster.raft_status import classify_error
 from harness.errors import BadInput, Refused
 from harness.pasted import kubectl_tables, line_facts, node_files
-from harness.pasted import logs as pasted_logs
 from harness.pasted.collect import is_cluster_file
 from harness.pasted.collected_results import FailedRequest, ProbeLine, find_failed_requests, find_probe_lines
 from harness.pasted.evidence import EvidenceFinder
@@ -23,7 +22,17 @@ from harness.pasted.kube_objects import ParsedObject, as_node, as_pod, check_yam
 from harness.pasted.kubectl_tables import NodeRow, PodRow, WorkloadRow
 from harness.pasted.line_facts import SkippedLine, find_unused_entries
 from harness.pasted.listings import Listing, split_tables
-from harness.pasted.logs import LogLine, SymptomLine, find_symptom_lines, is_ovs_log_line, log_lines
+from harness.pasted.logs import (
+    LogLine,
+    PastedLog,
+    SymptomLine,
+    find_pod_logs,
+    find_symptom_lines,
+    has_no_container,
+    is_ovs_log_line,
+    log_lines,
+    split_collected_log,
+)
 from harness.pasted.raft_status import OtherDatabase, StatusResponse, StorageStatus, parse_responses
 from harness.pasted.transcript import (
     CommandSection,
@@ -112,7 +121,7 @@ class PastedFacts:
     Each is paired with the error to raise if the other inputs turn out to be insufficient.
     """
     logs: list[LogLine] = field(default_factory=list)
-    pod_logs: list[pasted_logs.PastedLog] = field(default_factory=list)
+    pod_logs: list[PastedLog] = field(default_factory=list)
     evidence: EvidenceFinder = field(default_factory=EvidenceFinder)
     node_reports: list[node_files.NodeReport] = field(default_factory=list)
     without_container: list[str] = field(default_factory=list)
@@ -233,15 +242,15 @@ def _read_outage_facts(
     if node_files.is_script_invocation(section.command):
         facts.node_reports += node_files.find_failed_logins(section)
         return replace(section, command=""), ParsedCommand()
-    if (collected := pasted_logs.split_collected_log(section)) is not None:
+    if (collected := split_collected_log(section)) is not None:
         log, rest = collected
-        facts.pod_logs += pasted_logs.find_pod_logs(log, command)
+        facts.pod_logs += find_pod_logs(log, command)
         facts.logs += log_lines(log, command.pod)
         facts.evidence.read(log, command)
         return rest, ParsedCommand()
-    facts.pod_logs += pasted_logs.find_pod_logs(section, command)
+    facts.pod_logs += find_pod_logs(section, command)
     facts.evidence.read(section, command)
-    if pasted_logs.has_no_container(section, command):
+    if has_no_container(section, command):
         facts.without_container.append(command.pod)
     return section, command
 

@@ -21,7 +21,7 @@ from enum import Enum, auto
 from harness.cluster import Database
 from harness.cluster.status_precedence import Moment
 from harness.errors import BadInput
-from harness.shell.cmdline import arguments as cmdline_arguments
+from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from harness.shell.cmdline.detect import parse_command_line
 from harness.util.terminal_text import plain
 
@@ -247,7 +247,7 @@ def parse_command(section: CommandSection) -> ParsedCommand:
         rest, inside = rest[:at], rest[at + 1 :]
     # plain_words collects the arguments other than the namespace and the options in _IGNORED_OPTIONS.
     namespace, plain_words = "", []
-    for part in cmdline_arguments.parse_kubectl_arguments(rest):
+    for part in parse_kubectl_arguments(rest):
         if isinstance(part, str):
             plain_words.append(part)
         elif part.name == "namespace":

@@ -24,7 +24,6 @@ from harness.errors import BadInput, OvnswapError, PlanStale
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
-from harness.rehearsal import verdict as rehearsal_verdict
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.determinism import Confirmations, DeterminismCheck
@@ -40,6 +39,7 @@ from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, Stall, fault_step_combinations
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.durations import format_rough_duration
 from harness.util.signals import Halted, StopFlag, allow_interruption
@@ -461,7 +461,7 @@ def _check_baseline(case: Case) -> None:
     refuses would pass the whole rehearsal.
     """
     summary = single_run.run(case)
-    if summary.verdict is not rehearsal_verdict.Verdict.DONE:
+    if summary.verdict is not Verdict.DONE:
         seen = f"{case.request.procedure} failed without any injected fault, so no faults were tried"
         raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
 

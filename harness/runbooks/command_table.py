@@ -46,7 +46,7 @@ _KNOWN_WITHOUT_STEP = re.compile(
 They are reported as not simulated rather than as not understood.
 """
 _SET_IMAGE = re.compile(r"kubectl set image (?:\S+ )*?[\w*-]+=(?P<image>\S+).*")
-_PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
+PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
 _NODE_PATTERN = r"(?P<node>(?!-)\S+)"
 _DATABASE_PATTERN = r"(?P<db>nb|sb)"
 _WORKLOAD_REFERENCE_PATTERN = r"(?P<kind>deployments?|deploy|daemonsets?|ds)(?:\.apps)?[/ ](?P<name>[a-z0-9-]+)"
@@ -321,7 +321,7 @@ def parse_command(
         parts = {"why": UNVERIFIED_FILE, "node": argv[1] if argv[0] == "ssh" else pod[1] if pod else ""}
         return RunbookCommand(UNSIMULATED_VERB, line, text, parts | _find_destination(argv), None, prose)
     normalized, namespace = split_namespace(
-        [_PLACEHOLDER_PATTERN.sub(lambda f: f[0].replace(" ", "-"), word) for word in argv]
+        [PLACEHOLDER_PATTERN.sub(lambda f: f[0].replace(" ", "-"), word) for word in argv]
     )
     if normalized[:4] == ["kubectl", "ko", "nb", "restore"]:
         return RunbookCommand(UNSIMULATED_VERB, line, text, {"why": PLUGIN_RESTORE}, namespace, prose)

@@ -15,13 +15,12 @@ from harness.cluster.addresses import host_of, is_ip, split_list
 from harness.cluster.kube_ovn_releases import allows_spaces_in_node_ips
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.runbooks.command_table import RunbookCommand
+from harness.runbooks.command_table import PLACEHOLDER_PATTERN, RunbookCommand
 
 _POD = re.compile(
     r"(?P<pod>ovn-central-\S+) +\d+/\d+ .*? (?P<address>(?:\d+\.){3}\d+|[0-9a-f:]*:[0-9a-f:]+) +(?P<node>\S+)"
 )
 SERVER_LINE_PATTERN = re.compile(r"([0-9a-f]{4}) \([0-9a-f]{4} at (\S+?:\[?[0-9a-f.:]+\]?:(\d{1,5}))\)")
-_PLACEHOLDER_PATTERN = re.compile(r"<[^<>]*>")
 NEW_NODE_PLACEHOLDER = re.compile(r"<[^<>]*(?:new|新)[^<>]*>", re.IGNORECASE)
 """A placeholder for the name or address of the new node in a replacement."""
 _POD_PLACEHOLDER = re.compile(r"<\w+@([^<>]+)>")
@@ -29,7 +28,7 @@ _POD_PLACEHOLDER = re.compile(r"<\w+@([^<>]+)>")
 
 
 def is_placeholder(text: str) -> bool:
-    return _PLACEHOLDER_PATTERN.fullmatch(text) is not None
+    return PLACEHOLDER_PATTERN.fullmatch(text) is not None
 
 
 @dataclass(slots=True)

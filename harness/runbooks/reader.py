@@ -23,13 +23,13 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.runbooks import infer_cluster
 from harness.runbooks.command_table import PLUGIN_RESTORE, READ_ONLY_VERBS, ParsedLine, RunbookCommand, UnrecognizedLine
-from harness.runbooks.error_tags import ReadFailure
 from harness.runbooks.formats import exported_plans, markdown, source_file
 from harness.runbooks.formats.embedded_scripts import extract_embedded_script
 from harness.runbooks.formats.source_file import Heading, SourceCommand
 from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.name_mapping import ExampleCluster, NameMapping, is_placeholder
 from harness.runbooks.runbook import (
+    ReadFailure,
     Runbook,
     RunbookStep,
     build_not_understood_error,

@@ -1,4 +1,4 @@
-"""A procedure that was read from a runbook or script, and the description of how it was executed.
+"""A procedure that was read from a runbook or script, how it was executed, and why reading it can fail.
 
 A file runs in the built-in interpreter or in a sandbox. :mod:`.reader` converts it to a :class:`Runbook`.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from pathlib import Path
 
 from harness.cluster import Node
@@ -17,13 +18,38 @@ from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
 from harness.procedures.steps import Kick, ShowStatus, Step
 from harness.runbooks.command_table import UNKNOWN_HOST, UnrecognizedLine, UnsimulatedCommand
-from harness.runbooks.error_tags import ReadFailure
 from harness.runbooks.formats import source_file
 
 _EDITOR = re.compile(r"\b(?:edit|vim?|nano)\b")
 
 INTERPRETER_METHOD = "played"
 """The value of the ``way`` key in JSON reports if the built-in interpreter ran the file. Details may be appended."""
+
+
+class ReadFailure(Enum):
+    """The reason why a runbook could not be read. It is the ``kind`` of the error."""
+
+    NO_CHANGING_COMMANDS = auto()
+    """The file is text, but none of its commands changes a cluster."""
+    OPAQUE_PROGRAM = auto()
+    """The file is a program whose commands cannot be extracted."""
+    UNREACHED_CHANGES = auto()
+    """The program has commands that change a cluster, but none of them runs on a healthy one."""
+    UNRECOGNIZED_LINE = auto()
+    """At least one line was not recognized."""
+    NO_RECOGNIZED_COMMAND = auto()
+    """The file has commands, but none of them was recognized."""
+    DELETE_WITHOUT_KICK = auto()
+    """The file deletes a node and never kicks it."""
+    UNKNOWN_PURPOSE = auto()
+    """No command kicks or labels a node, so the procedure cannot be identified. Every line was recognized."""
+
+
+class RunbookProblem(Enum):
+    """The reason why a program's run could not be evaluated. It is the ``kind`` of the error."""
+
+    NO_EFFECT = auto()
+    """The program exited with code 0 and changed nothing."""
 
 
 @dataclass(frozen=True, slots=True)

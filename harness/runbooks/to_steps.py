@@ -27,8 +27,7 @@ from harness.runbooks.name_mapping import SERVER_LINE_PATTERN, NameMapping, Unbo
 from harness.runbooks.operator_checks import CHECK_ALL_MEMBERS
 from harness.runbooks.sections import ProcedureSection
 from harness.shell.errors import KnownHarm
-
-_UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
+from harness.util.durations import SECONDS_PER_UNIT
 
 
 def convert_to_steps(
@@ -144,7 +143,7 @@ class _StepConverter:
             case "list" | "backup":
                 return steps.ListPods() if call.verb == "list" else steps.Backup(Database(call["db"]))
             case "sleep":
-                return steps.Sleep(float(call["seconds"]) * _UNITS[call["unit"]])
+                return steps.Sleep(float(call["seconds"]) * SECONDS_PER_UNIT[call["unit"]])
         return self._convert_workload_command(call)
 
     def _convert_status_query(self, call: RunbookCommand) -> Step:

@@ -12,10 +12,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from _ovnswap_pytest.kind_options import CHART_OPTIONS as CHART_OPTIONS  # noqa: PLC0414
-from _ovnswap_pytest.kind_options import add_options as add_options  # noqa: PLC0414
-from _ovnswap_pytest.kind_options import export_options as export_options  # noqa: PLC0414
-from _ovnswap_pytest.kind_options import replay_options as replay_options  # noqa: PLC0414
 from _ovnswap_pytest.kind_options import set_variable
 from harness.cluster import CENTRAL
 from harness.cluster.faults import Fault

@@ -21,11 +21,11 @@ MAX_VALUE_LENGTH = 1 << 22
 _TOKEN_PATTERN = re.compile(
     r'(?:[ \t]|\\\n|#.*)*("(?:\\.|[^"\\])*"|\d+\.?\d*|\w+|\+\+|--|&&|\|\||!~|[-+*/%=!<>]=|[\s\S]|$)'
 )
-_REGEX_LITERAL_PATTERN = re.compile(r"((?:\\.|\[\^?\]?[^]]*\]|[^/\\])*)/")
+REGEX_LITERAL_PATTERN = re.compile(r"((?:\\.|\[\^?\]?[^]]*\]|[^/\\])*)/")
 _NUMBER_PATTERN = re.compile(r"\s*[-+]?(?:\d+\.?\d*|\.\d+)")
-_ASSIGNMENT_OPERATORS = ("=", "+=", "-=", "*=", "/=", "%=")
+ASSIGNMENT_OPERATORS = ("=", "+=", "-=", "*=", "/=", "%=")
 _OPERATORS_BY_PRECEDENCE = (
-    _ASSIGNMENT_OPERATORS,
+    ASSIGNMENT_OPERATORS,
     ("?",),
     ("||",),
     ("&&",),
@@ -111,12 +111,12 @@ class Parser:
                 left = (
                     token,
                     left,
-                    self.parse_expression(_OPERATOR_PRECEDENCE[token] + (token not in _ASSIGNMENT_OPERATORS)),
+                    self.parse_expression(_OPERATOR_PRECEDENCE[token] + (token not in ASSIGNMENT_OPERATORS)),
                 )
         return left
 
     def _parse_operand(self, *, field: bool = False) -> SyntaxTree:
-        if self.next == "/" and (pattern := _REGEX_LITERAL_PATTERN.match(self._text, self._offset)):
+        if self.next == "/" and (pattern := REGEX_LITERAL_PATTERN.match(self._text, self._offset)):
             self._offset = pattern.end()
             self.expect_token()
             return "regex", pattern[1]
@@ -258,7 +258,7 @@ class Evaluator:
                 return self.evaluate_as_text(operands[0]) + self.evaluate_as_text(operands[1])
             case "call":
                 return self._call_function(operands[0], operands[1:])
-            case _ if op in _ASSIGNMENT_OPERATORS:
+            case _ if op in ASSIGNMENT_OPERATORS:
                 return self._assign(operands[0], self.evaluate(operands[1] if op == "=" else (op[0], *operands)))
             case _ if op not in _OPERATOR_PRECEDENCE:
                 return self._run_statement(op, operands)

@@ -14,8 +14,8 @@ from harness.cluster import Database
 from harness.gate.subject import subjects_from_file
 from harness.procedures.steps import Kick, SetEnv
 from harness.runbooks import infer_cluster as infer_cluster_module
-from harness.runbooks import infer_cluster as runbooks_infer_cluster
 from harness.runbooks import reader
+from harness.runbooks.infer_cluster import InferredCluster
 from harness.runbooks.lint import lint
 from tests.support.cli import ovnswap
 from tests.support.messages import addresses_in, mentions
@@ -43,7 +43,7 @@ LISTING = """
 STATUS = "#   b01d (b01d at ssl:[10.20.0.11]:6644) last msg 12 ms ago\n#   77aa (77aa at ssl:[10.20.0.12]:6644)\n"
 
 
-def infer_cluster(text: str, name: str = "a.sh") -> runbooks_infer_cluster.InferredCluster:
+def infer_cluster(text: str, name: str = "a.sh") -> InferredCluster:
     (cluster,) = reader.infer_clusters(text.encode(), name)
     return cluster
 

@@ -21,7 +21,7 @@ from harness.runner.explain import remedies
 from harness.runner.explain.causes import CauseFinder
 from harness.runner.explain.failure import FailureExplainer
 from harness.runner.explain.trace import RunTrace
-from harness.scenario import session as scenario_session
+from harness.scenario.session import ScenarioExecutor
 from tests.support.views import B, C, D
 
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
@@ -106,7 +106,7 @@ def test_confirm_end_is_not_suggested_if_procedure_has_it(lab):
 @pytest.mark.parametrize(("actor", "fix"), [(OPERATOR, remedies.SCALE_IN.text), ("another tool", "")])
 def test_only_own_change_has_fix(lab, actor, fix):
     plan = build_removal(lab.view(), steps.Scale(CENTRAL, 1), steps.Sleep(30))
-    session = scenario_session.ScenarioExecutor(lab, plan, ())
+    session = ScenarioExecutor(lab, plan, ())
     session.attempt(plan)
     changes = session.observer.trace.changes
     changes[:] = [replace(change, action=replace(change.action, actor=actor)) for change in changes]
@@ -116,7 +116,7 @@ def test_only_own_change_has_fix(lab, actor, fix):
 @pytest.mark.parametrize(("node", "fix"), [(C, remedies.RESUME_AFTER_FAULT.text), (B, "")])
 def test_resumable_is_suggested_only_if_lost_node_is_departing(lab, node, fix):
     plan = build_removal(lab.view(), steps.AwaitInOrder())
-    session = scenario_session.ScenarioExecutor(lab, plan, ())
+    session = ScenarioExecutor(lab, plan, ())
     scenario.power_off(session, node)
     session.attempt(plan)
     assert FailureExplainer(session.observer, names_step_classes=False).explain((), ()).fix == fix

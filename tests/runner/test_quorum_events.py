@@ -22,7 +22,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import Verdict
 from harness.runner.recorder import RunRecorder
 from harness.runner.session import MonitoredExecutor, ObservedExecutor, Observer
-from harness.scenario import session as scenario_session
+from harness.scenario.session import wait_until_healthy
 from tests.support.stub_executor import StubExecutor
 from tests.support.views import healthy
 
@@ -103,7 +103,7 @@ def test_quorum_is_lost_when_no_server_is_left_to_respond():
 def test_later_observer_does_not_receive_earlier_outage(sim):
     observe(sim)
     sim.inject(Fault(FaultKind.CRASH, (B, C)))
-    scenario_session.wait_until_healthy(sim)
+    wait_until_healthy(sim)
     observer, margin = observe(sim)
     observer.catch_up()
     assert list_margins(margin) == [1]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.shell.cmdline import arguments as cmdline_arguments
 from harness.shell.cmdline import bash_grammar
+from harness.shell.cmdline.arguments import parse_kubectl_arguments
 from tests.support.cli import OLD_NODE, ovnswap
 
 
@@ -50,7 +50,7 @@ def test_pipeline_binds_tighter_than_and_or_operators(line: str) -> None:
 def test_parse_kubectl_arguments_separates_options_from_positionals(
     command_line: str, names: list[str], options: dict[str, str]
 ) -> None:
-    parsed = list(cmdline_arguments.parse_kubectl_arguments(command_line.split()))
+    parsed = list(parse_kubectl_arguments(command_line.split()))
     assert [item for item in parsed if isinstance(item, str)] == names
     assert {item.name: item.value for item in parsed if not isinstance(item, str)} == options
 
@@ -76,7 +76,7 @@ def test_options_with_values_match_real_kubectl() -> None:
     assert {
         name
         for name in options_with_value - optional_value
-        if next(cmdline_arguments.parse_kubectl_arguments([f"--{name}", "x"])).value != "x"
+        if next(parse_kubectl_arguments([f"--{name}", "x"])).value != "x"
     } == set()
 
 

@@ -41,7 +41,6 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
 from harness.gate import corpus_stage
-from harness.gate import result as gate_result
 from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals, parse_approvals
 from harness.gate.baselines.inheritance import inherit_gaps
 from harness.gate.baselines.read_files import APPROVALS_FILE
@@ -54,7 +53,7 @@ from harness.gate.report.junit import format_junit
 from harness.gate.report.mutants import format_mutation_scores, mutants_data
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
-from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult, overall_exit_code
 from harness.gate.settings import CaseSelection, GateSettings, PullRequest, Shard
 from harness.gate.subject import Subject, UnusableBaseline, match_built_in_procedures
 from harness.operations.settings import state_directory
@@ -462,7 +461,7 @@ def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[
             "\n".join(line for item in results.items() for line in script_campaign.format_script_results(*item)),
             options.path,
         )
-    return gate_result.overall_exit_code(
+    return overall_exit_code(
         apply_min_coverage(result.exit_code, result.coverage_level, options.at_least) for result in results.values()
     )
 
@@ -620,7 +619,7 @@ def _format_results(
         case "json":
             result = gate_data(results)
             if program_runs:
-                code = gate_result.overall_exit_code(
+                code = overall_exit_code(
                     [EXIT_CODES[overall_verdict(results)], *(program.code for program in program_runs)]
                 )
                 verdicts = {code: verdict for verdict, code in EXIT_CODES.items()}

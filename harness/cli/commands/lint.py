@@ -35,12 +35,11 @@ from harness.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.procedures.plan import is_python_procedure
 from harness.report import json_data
 from harness.runbooks import reader
-from harness.runbooks.error_tags import ReadFailure, RunbookProblem
 from harness.runbooks.formats import exported_plans, source_file
 from harness.runbooks.lint import ERROR, LintFinding, report
 from harness.runbooks.lint import lint as runbook_lint
 from harness.runbooks.lint.rules import NOT_TRIED, NOT_UNDERSTOOD, WILL_FAIL
-from harness.runbooks.runbook import Runbook
+from harness.runbooks.runbook import ReadFailure, Runbook, RunbookProblem
 
 
 def _read_procedures(

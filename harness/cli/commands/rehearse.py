@@ -50,7 +50,6 @@ from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout, parsin
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt, single_run
-from harness.rehearsal import verdict as rehearsal_verdict
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
@@ -60,6 +59,7 @@ from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.replay import replay_case
 from harness.rehearsal.search import fault_plans
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import never
 from harness.report import json_data
 from harness.report.rehearsal.json_data import summary_data
@@ -612,8 +612,8 @@ def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> sin
     """Return the summary of a run that stopped before ``skipped_command``, without the work that it left undone."""
     summary = replace(summary, skipped_command=skipped_command)
     has_stalled = any(problem.symptom == WRITE_STALL for problem in summary.problems)
-    if summary.verdict is rehearsal_verdict.Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
-        return replace(summary, verdict=rehearsal_verdict.Verdict.DONE, problems=(), explanation=None)
+    if summary.verdict is Verdict.STUCK and summary.ends == ("done",) and not has_stalled:
+        return replace(summary, verdict=Verdict.DONE, problems=(), explanation=None)
     return summary
 
 
@@ -627,7 +627,7 @@ def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.
         subject = "a Python procedure" if summary.case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)
-    if summary.verdict is rehearsal_verdict.Verdict.VOID:
+    if summary.verdict is Verdict.VOID:
         with closing(open_lab(case)) as lab:
             steps = len(build_plan(case.request, lab.view(), lab.files).steps)
         for fault in case.planned_faults:

@@ -47,9 +47,9 @@ from harness.procedures.plan import is_python_procedure, load
 from harness.project.find import CONFIG_FILE
 from harness.report.rehearsal.brief import format_first_failure
 from harness.runbooks import reader
-from harness.runbooks.error_tags import ReadFailure
 from harness.runbooks.formats.exported_plans import is_export
 from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
+from harness.runbooks.runbook import ReadFailure
 from harness.runbooks.stated_nodes import SizeMismatch
 from harness.runbooks.unreached import UnreachedChanges
 from harness.util.files import TextFiles

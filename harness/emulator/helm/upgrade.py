@@ -12,8 +12,21 @@ from typing import Any
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.addresses import split_list
 from harness.cluster.health import majority
-from harness.emulator.helm import chart as helm_chart
-from harness.emulator.helm.chart import CHART_V1, CHART_V2, ChartKeys, ChartSource, read_chart
+from harness.emulator.helm.chart import (
+    CHART_V1,
+    CHART_V2,
+    DEFAULT_DIRECTORY,
+    DEFAULT_LABEL,
+    DEFAULT_NAMESPACE,
+    DEFAULT_REPLICA_COUNT,
+    IMAGE_DEFAULTS,
+    IMAGE_TAG,
+    OLD_CHART_RELEASES,
+    REPLICA_COUNT,
+    ChartKeys,
+    ChartSource,
+    read_chart,
+)
 from harness.emulator.helm.command import (
     FieldConflicts,
     HelmCommand,
@@ -135,14 +148,14 @@ class ChartUpgrade:
         """Return whether the number of replicas comes from a value that was stored before the procedure started."""
         if not (self._has_replica_count(release) and self.keeps_installation):
             return False
-        return self._look_up_changed(helm_chart.REPLICA_COUNT, helm_chart.DEFAULT_REPLICA_COUNT) is _ABSENT
+        return self._look_up_changed(REPLICA_COUNT, DEFAULT_REPLICA_COUNT) is _ABSENT
 
     def _has_replica_count(self, release: str) -> bool:
-        return self.chart.keys is CHART_V1 and release.startswith(helm_chart.OLD_CHART_RELEASES)
+        return self.chart.keys is CHART_V1 and release.startswith(OLD_CHART_RELEASES)
 
     def _describe_wrong_replica_count(self, view: ClusterView, installed_replicas: int | None) -> str | KnownHarm:
         """Describe a replica count that differs from the length of the member list, or return "" if they match."""
-        name, release = helm_chart.REPLICA_COUNT, view.versions.kube_ovn
+        name, release = REPLICA_COUNT, view.versions.kube_ovn
         if not self._has_replica_count(release):
             return ""
         central = view.workload(CENTRAL)
@@ -151,7 +164,7 @@ class ChartUpgrade:
         if self.relies_on_stored_replica_count(release):
             origin, value = "stored", current_replicas if installed_replicas is None else installed_replicas
         elif value in (_ABSENT, None):
-            origin, value = "default", helm_chart.DEFAULT_REPLICA_COUNT
+            origin, value = "default", DEFAULT_REPLICA_COUNT
         else:
             origin = "Helm"
         replicas, member_count = _format_value(value), len(self.addresses or view.labelled())
@@ -200,7 +213,7 @@ class ChartUpgrade:
     def _list_versions(self) -> list[str]:
         """Return the chart versions and the parts of image names that the upgrade selects."""
         versions, values = [*self.command.get_all("version")[-1:], self.chart.release], self._merged_values
-        defaults = {helm_chart.IMAGE_TAG: _ABSENT, **helm_chart.IMAGE_DEFAULTS}
+        defaults = {IMAGE_TAG: _ABSENT, **IMAGE_DEFAULTS}
         for name, default in defaults.items():
             value = _look_up(values, name)
             if value not in (_ABSENT, default):
@@ -215,9 +228,7 @@ class ChartUpgrade:
     def _describe_changes(self, keys: ChartKeys, view: ClusterView) -> Iterator[str]:
         """Describe each value that differs from the cluster's, other than the member list and the images."""
         installation = _describe_installation(keys, view.namespace, view.directory, view.label)
-        defaults = _describe_installation(
-            keys, helm_chart.DEFAULT_NAMESPACE, helm_chart.DEFAULT_DIRECTORY, helm_chart.DEFAULT_LABEL
-        )
+        defaults = _describe_installation(keys, DEFAULT_NAMESPACE, DEFAULT_DIRECTORY, DEFAULT_LABEL)
         for name, current in installation.items():
             base = current if self.keeps_installation else defaults[name]
             value = self._look_up_changed(name, defaults[name])
@@ -291,7 +302,7 @@ def has_central_values(values: Mapping[str, Any]) -> bool:
         for keys in (CHART_V1, CHART_V2)
         for name in (keys.members, keys.directory, keys.label, keys.tls, keys.central, *keys.defaults)
     ]
-    return any(_look_up(values, name) not in (_ABSENT, None) for name in (*names, helm_chart.IMAGE_TAG))
+    return any(_look_up(values, name) not in (_ABSENT, None) for name in (*names, IMAGE_TAG))
 
 
 def replace_member_list(argument: str, addresses: Sequence[str]) -> str:

@@ -45,9 +45,6 @@ INSTALL_COMMANDS = {
     "make": "apt-get install make",
 }
 
-INVENTORY_GROUPS = MEMBER_GROUPS
-"""The groups in the lab's Ansible inventory that contain all members."""
-
 
 def require_sandbox_for_program(program: PreparedProgram, execution_method: str, why: str, advice: str) -> None:
     """Raise :class:`BadInput` if the sandbox cannot run a program that the interpreter rejected because of ``why``."""
@@ -145,7 +142,7 @@ def open_sandbox_lab(
 def build_inventory(spec: ClusterSpec) -> str:
     """Return an Ansible inventory of all nodes, which also lists the members under common group names."""
     members = "\n".join(spec.node_names()[: spec.members])
-    groups = "\n".join(f"[{name}]\n{members}" for name in INVENTORY_GROUPS if name not in spec.node_names())
+    groups = "\n".join(f"[{name}]\n{members}" for name in MEMBER_GROUPS if name not in spec.node_names())
     return "\n".join(
         [*spec.node_names(), groups, "[all:vars]", "ansible_python_interpreter={{ ansible_playbook_python }}", ""]
     )

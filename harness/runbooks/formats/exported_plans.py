@@ -33,6 +33,7 @@ from harness.runbooks.command_table import RunbookCommand, UnrecognizedLine, par
 from harness.shell.cmdline.detect import reaches_cluster
 from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import split_namespace
+from harness.util.durations import SECONDS_PER_UNIT
 
 PLAN_MARKER_PATTERN = re.compile(r"<!-- ovnswap plan (\{.*\}) -->")
 STEP_MARKER_PATTERN = re.compile(r"<!-- ovnswap step (\{.*\}) -->")
@@ -72,7 +73,6 @@ _HELPER_FUNCTION_PATTERN = re.compile(
 _SHELL_SYNTAX = re.compile(r"[;&|<>$`(\\]")
 _SCALE_IN = re.compile(r"until (?P<test>.*?(?:\" = | -v n=)(?P<ready>\d{1,3}) .*?); do sleep \d+; done; (?P<scale>.*)")
 _MIN_READY = re.compile(r'kubectl patch deployment ovn-central -p \{"spec":\{"minReadySeconds":(\d{1,4})\}\}')
-_SECONDS_PER_UNIT = {"": 1, "s": 1, "m": 60, "h": 3600}
 MAX_SLEEP_SECONDS = 3600
 
 
@@ -409,7 +409,7 @@ def _command_to_step(call: RunbookCommand, context: ExportContext, original: Ste
         case "backup":
             return steps.Backup(Database(call["db"]))
         case "sleep":
-            seconds = float(call["seconds"]) * _SECONDS_PER_UNIT[call["unit"]]
+            seconds = float(call["seconds"]) * SECONDS_PER_UNIT[call["unit"]]
             return steps.Sleep(seconds) if seconds <= MAX_SLEEP_SECONDS else None
         case "label" | "unlabel":
             context.check("node", call["node"])

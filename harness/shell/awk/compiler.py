@@ -9,10 +9,10 @@ from functools import lru_cache
 from typing import Any
 
 from harness.shell.awk import runtime
-from harness.shell.awk.parser import ASSIGNMENTS, COMPARISONS, CONCATENATION, AwkParser, check_assignable
+from harness.shell.awk.parser import COMPARISONS, CONCATENATION, AwkParser, check_assignable
 from harness.shell.awk.runtime import UNSET, AwkState, InputText, as_number, as_text, is_numeric, is_true
 from harness.shell.errors import Unknown
-from harness.shell.expressions import Left, SyntaxTree, Value
+from harness.shell.expressions import ASSIGNMENT_OPERATORS, Left, SyntaxTree, Value
 from harness.shell.regex import compile_regex
 
 _Expression = Callable[[AwkState], Any]
@@ -256,7 +256,7 @@ class _Compiler:
             return lambda _state: tree[1]
         if kind in ("name", "item", "field"):
             return self._compile_variable(tree)
-        if kind in ASSIGNMENTS:
+        if kind in ASSIGNMENT_OPERATORS:
             return self._compile_assignment(*tree)
         if kind == "call":
             return self._compile_call(operands[0], operands[1:])
@@ -348,7 +348,7 @@ class _Compiler:
 
 def _reject_side_effects(target: SyntaxTree) -> None:
     """Raise :class:`Unknown` if evaluating ``target`` may change a variable, because it would be evaluated twice."""
-    if target[0] in ASSIGNMENTS or (target[0] == "call" and target[1] not in runtime.PURE_FUNCTIONS):
+    if target[0] in ASSIGNMENT_OPERATORS or (target[0] == "call" and target[1] not in runtime.PURE_FUNCTIONS):
         raise Unknown("a side effect in the target of an awk assignment: not supported by the lab")
     for operand in target[1:]:
         if isinstance(operand, tuple):

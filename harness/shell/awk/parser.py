@@ -7,18 +7,27 @@ from dataclasses import dataclass, field
 from typing import NoReturn
 
 from harness.shell.errors import Unknown
-from harness.shell.expressions import SyntaxTree, unescape
+from harness.shell.expressions import ASSIGNMENT_OPERATORS, REGEX_LITERAL_PATTERN, SyntaxTree, unescape
 
 _TOKEN_PATTERN = re.compile(
     r'(?:[ \t]|\\\n|#.*)*("(?:\\.|[^"\\])*"|\d+\.?\d*(?:[eE][-+]?\d+)?(?![xX])|\w+|'
     r"\+\+|--|&&|\|\||!~|>>|[-+*/%=!<>]=|[\s\S]|$)"
 )
-_REGEX_PATTERN = re.compile(r"((?:\\.|\[\^?\]?[^]]*\]|[^/\\])*)/")
 _STARTS_OPERAND = re.compile(r'[\w"$(]')
-ASSIGNMENTS = ("=", "+=", "-=", "*=", "/=", "%=")
 COMPARISONS = ("==", "!=", "<", "<=", ">", ">=")
 CONCATENATION = " "
-_LEVELS = (ASSIGNMENTS, ("?",), ("||",), ("&&",), ("in",), ("~", "!~"), COMPARISONS, (CONCATENATION,), "+-", "*/%")
+_LEVELS = (
+    ASSIGNMENT_OPERATORS,
+    ("?",),
+    ("||",),
+    ("&&",),
+    ("in",),
+    ("~", "!~"),
+    COMPARISONS,
+    (CONCATENATION,),
+    "+-",
+    "*/%",
+)
 _PRECEDENCE = {sign: level for level, signs in enumerate(_LEVELS) for sign in signs}
 _KEYWORDS = ("if", "for", "while", "print", "printf", "next", "break", "continue", "exit", "return", "delete")
 _RESERVED_WORDS = ("in", "getline", "do", "else", "function", "BEGIN", "END", "nextfile", "func", *_KEYWORDS)
@@ -186,7 +195,7 @@ class AwkParser:
                 self._take(":")
                 left = sign, left, if_true, self._parse_expression()
             else:
-                left = sign, left, self._parse_expression(_PRECEDENCE[sign] + (sign not in ASSIGNMENTS))
+                left = sign, left, self._parse_expression(_PRECEDENCE[sign] + (sign not in ASSIGNMENT_OPERATORS))
         return left
 
     def _parse_unary(self) -> SyntaxTree:
@@ -202,7 +211,8 @@ class AwkParser:
         return operand
 
     def _parse_operand(self) -> SyntaxTree:
-        if self._next[:1] == "/" and (regex := _REGEX_PATTERN.match(self._text, self._offset - len(self._next) + 1)):
+        after_slash = self._offset - len(self._next) + 1
+        if self._next[:1] == "/" and (regex := REGEX_LITERAL_PATTERN.match(self._text, after_slash)):
             self._offset = regex.end()
             self._take()
             return "regex", regex[1]
