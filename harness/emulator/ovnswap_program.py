@@ -61,7 +61,7 @@ async def run_ovnswap(changes: ChangeLog, words: Sequence[str]) -> tuple[int, st
         return int(ExitCode.OK), ""
     try:
         if tuple(words[:1]) == ("status",):
-            return run_status(changes, words)
+            return _run_status(changes, words)
         if APPLIES_CHANGE.match(shlex.join(["ovnswap", *words])):
             return int(ExitCode.OK), _apply_change(changes, words)
         command = _parse(words)
@@ -113,7 +113,7 @@ def _parse(words: Sequence[str]) -> _StopCommand:
     form = options.get("--output", "text")
     if arguments[:2] not in (["check", "stop"], ["apply", "stop"]) or form not in ("text", "json"):
         raise unsupported
-    require_kube_backend(options.get("--backend", "kube"))
+    _require_kube_backend(options.get("--backend", "kube"))
     wait = parse_seconds(options.get("--wait", "0"))
     hold = parse_seconds(options.get("--hold", _DEFAULT_HOLD))
     if wait is None or hold is None or not arguments[2:]:
@@ -181,7 +181,7 @@ async def _move_leaders(changes: ChangeLog, command: _StopCommand) -> list[Check
     return checks
 
 
-def run_status(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
+def _run_status(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
     """Return the exit code and the output of ``ovnswap WORDS``. Raise :class:`Unknown` for an unsupported argument."""
     arguments, options = split_ovnswap_arguments(words)
     form = options.get("--output", "text")
@@ -190,7 +190,7 @@ def run_status(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
         unsupported.append(f"--output {form}")
     if unsupported:
         raise Unknown(f"ovnswap {shlex.join(words)}: the lab does not support {unsupported[0]}")
-    require_kube_backend(options.get("--backend", "kube"))
+    _require_kube_backend(options.get("--backend", "kube"))
     report = _build_report(changes)
     if form == "json":
         output = json_data.dump(json_data.status_data(report, "the lab", ()))
@@ -200,7 +200,7 @@ def run_status(changes: ChangeLog, words: Sequence[str]) -> tuple[int, str]:
     return int(ExitCode.REFUSED if is_refused else ExitCode.OK), output.rstrip("\n") + "\n"
 
 
-def require_kube_backend(backend: str) -> None:
+def _require_kube_backend(backend: str) -> None:
     """Raise :class:`BadInput` for a backend that would check a temporary, healthy lab on the user's machine."""
     if backend != "kube":
         raise BadInput(f"--backend {backend} does not check your cluster", todo="use --backend kube")

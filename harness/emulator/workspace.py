@@ -2,9 +2,9 @@
 
 The environment is a directory with a kubeconfig and wrapper programs.
 
-The processes include background jobs and daemons. A process group is not sufficient, because an interactive shell puts
-each job into its own group. Instead, descendants are found through their parents. On Linux, orphans are also found
-through an environment variable that they inherit.
+The remaining processes include background jobs and daemons. They are found through their parents, because an
+interactive shell puts each job into its own process group. On Linux, orphans are also found through an environment
+variable that they inherit.
 """
 
 from __future__ import annotations

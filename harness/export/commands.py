@@ -102,7 +102,7 @@ def build_step_commands(steps: Iterable[Step], view: ClusterView) -> tuple[tuple
     closing_step = find_closing_step(steps, view)
     lines_by_step: list[tuple[PrintedCommand, ...]] = []
     for step, projected in zip(steps, project_views(steps, view), strict=True):
-        lines = list_own_commands(step, projected)
+        lines = _list_own_commands(step, projected)
         knows_label = projected.knows(Fact.LABEL) and projected.knows(Fact.LABELLED)
         if isinstance(step, Label | Unlabel) and step.key == view.label[0] and not is_documented and not knows_label:
             # The input did not show which label ovn-central uses or which nodes have it, so let the operator verify the
@@ -137,7 +137,7 @@ def build_step_commands(steps: Iterable[Step], view: ClusterView) -> tuple[tuple
     return tuple(lines_by_step)
 
 
-def list_own_commands(step: Step, view: ClusterView) -> tuple[StepCommand, ...]:
+def _list_own_commands(step: Step, view: ClusterView) -> tuple[StepCommand, ...]:
     """Return the commands of ``step`` without any checks. An override of :meth:`Step.commands` takes precedence."""
     return step.build_commands(view) if type(step).commands is Step.commands else step.commands(view)
 

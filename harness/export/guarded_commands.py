@@ -70,7 +70,7 @@ PrintedCommand = StepCommand | RuleCheck
 def add_checks(step: Step, view: ClusterView, commands: Sequence[PrintedCommand]) -> tuple[PrintedCommand, ...]:
     """Return ``commands`` with the checks that guard ``step``. ``view`` is the predicted view before the step."""
     own = _add_own_checks(step, view, commands)
-    guarded = add_leader_file_checks(step, view, own, find_serving_pods(view))
+    guarded = _add_leader_file_checks(step, view, own, find_serving_pods(view))
     if not (guarded and isinstance(step, catalogue.LOCK_FREE.steps)):
         return guarded
     return (lock_free.print_check(view), *guarded)
@@ -186,7 +186,7 @@ def move_leader_off(view: ClusterView, nodes: Sequence[str], database: Database)
     addresses = {pod.address for pod in serving}
     names = [pod.node for pod in serving if pod.node is not None]
     incomplete = [pod.node for pod in serving if pod.node and not addresses.issubset(nb_leader.node_ips_of(pod))]
-    return move_leader_with_retries(view, nodes, database, names, incomplete if incomplete != names else ())
+    return _move_leader_with_retries(view, nodes, database, names, incomplete if incomplete != names else ())
 
 
 def _move_leaders(view: ClusterView, stopping: Sequence[Pod], *, has_stopped: bool = False) -> Iterator[RuleCheck]:
@@ -210,7 +210,7 @@ def _recheck_leaders(view: ClusterView, stopping: Sequence[Pod]) -> Iterator[Rul
         return
     nodes = [*(pod.node for pod in stopping if pod.node), *nodes]
     problem = f"the leader of nb may be on {' or '.join(nodes)} again -> repeat this step from its first command"
-    test = is_leader_elsewhere(view, nodes, Database.NB)
+    test = _is_leader_elsewhere(view, nodes, Database.NB)
     yield format_test(catalogue.LEADERS_LISTED, test, "check that no election has undone the transfers", problem)
 
 
@@ -255,7 +255,7 @@ def _guard_roll(
         # A transfer away from the deleted pod may have chosen an unlisted node. Correct that only after the server has
         # stopped, because OVSDB could otherwise choose that server.
         if stopping and (transfers := list(_move_leaders(view, stopping, has_stopped=True))):
-            wait = wait_for_server_stop(view, stopping[0].node or "")
+            wait = _wait_for_server_stop(view, stopping[0].node or "")
             yield describe_check(catalogue.LEADERS_LISTED, wait, "wait until the deleted pod's server has stopped")
             yield from transfers
 
@@ -355,14 +355,14 @@ def is_removed_by_leader(view: ClusterView, nodes: Sequence[str], database: Data
     return f"{in_pods_on(view, nodes, summary)} | grep -cx 'Role: leader' | grep -qx 1"
 
 
-def is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
+def _is_leader_elsewhere(view: ClusterView, nodes: Sequence[str], database: Database) -> str:
     """Return a test that a server outside ``nodes`` reports that it is the leader of ``database``."""
     pods = f"{list_running_pods(view)} | grep -vF {format_node_patterns(nodes)}"
     statuses = f"{pods} | while read -r p rest; do {command_lines.query_status(view, EACH_POD, database)}; done"
     return f"{statuses} | grep -c '^Role: leader' | grep -qx 1"
 
 
-def move_leader_with_retries(
+def _move_leader_with_retries(
     view: ClusterView, nodes: Sequence[str], database: Database, members: Sequence[str], outdated: Sequence[str] = ()
 ) -> str:
     """Return a command that transfers leadership until the leader of ``database`` is not on one of ``nodes``.
@@ -394,7 +394,7 @@ def move_leader_with_retries(
         script = word(northd.build_northd_script(*northd.REQUEUE))
         requeue = in_pods_on(view, outdated, command_lines.in_pod(view, EACH_POD, f"sh -c {script}"))
         pause = f"sleep 1; {requeue}; {pause}"
-    has_moved = is_leader_elsewhere(view, nodes, database)
+    has_moved = _is_leader_elsewhere(view, nodes, database)
     loop = f"for try in $(seq {_MAX_TRANSFERS}); do {wait}; {has_moved} && break; {from_one_node}; {pause}; done"
     if not is_release_known_to_be_affected(view):
         # So many failed attempts indicate an OVS with a fixed successor, which only the unaffected releases ship.
@@ -407,7 +407,7 @@ def move_leader_with_retries(
     return f"{loop}; {stop_unless(has_moved, LEADERS_LISTED, problem)}"
 
 
-def wait_for_server_stop(view: ClusterView, node: str) -> str:
+def _wait_for_server_stop(view: ClusterView, node: str) -> str:
     """Return a command that waits up to a minute until the nb server in the terminating pod on ``node`` has stopped."""
     pods = f"kubectl get pod -n {word(view.namespace)} -l app={CENTRAL} -o wide | grep ' Terminating '"
     query = command_lines.query_status(view, EACH_POD, Database.NB)
@@ -433,7 +433,7 @@ def check_leader_files(view: ClusterView, pod: str, node: str, databases: Sequen
     return RuleCheck(rule.id, test, f"check the database files on {clean(node)}, and stop if this prints STOP")
 
 
-def add_leader_file_checks(
+def _add_leader_file_checks(
     step: Step, view: ClusterView, commands: Sequence[PrintedCommand], serving: Sequence[Pod]
 ) -> tuple[PrintedCommand, ...]:
     """Return ``commands`` with a check of each leader or ``serving`` pod before its first transfer, if it has none."""

@@ -189,7 +189,7 @@ def render_script(
     body += [f"on_stop={word(stop_handler)}", f"paused_steps=' {' '.join(map(str, _find_paused_steps(plan.steps)))} '"]
     body.append(f"members_check={word(members_check)} is_checked='' has_passed=''")
     if members_check:
-        body += format_member_assignments(plan.steps, view)
+        body += _format_member_assignments(plan.steps, view)
     body += _permission_assignments("\n".join([helpers, *commands]))
     if cleanup_steps := _find_cleanup_steps(plan):
         body.append(f"cleanup_steps={word(cleanup_steps)}")
@@ -207,7 +207,7 @@ def render_script(
 
 
 def _permission_assignments(code: str) -> list[str]:
-    lines = textwrap.wrap(" ".join(find_permissions(code)), 50, break_long_words=False, break_on_hyphens=False)
+    lines = textwrap.wrap(" ".join(_find_permissions(code)), 50, break_long_words=False, break_on_hyphens=False)
     return ["permissions='' is_unrecorded=''", *(f'permissions="$permissions {line}"' for line in lines)]
 
 
@@ -339,7 +339,7 @@ def step_calls(steps: Sequence[Step], view: ClusterView) -> tuple[str, ...]:
     numbered = enumerate(zip(steps, project_views(steps, view), step_commands(steps, view), strict=True))
     return tuple(
         step.called(projected, first=index == first)
-        or add_precondition(step, projected, _manual_call(step, lines, view))
+        or _add_precondition(step, projected, _manual_call(step, lines, view))
         for index, (step, projected, lines) in numbered
     )
 
@@ -401,10 +401,10 @@ def _load_functions() -> dict[str, str]:
 def _can_split_leaders(plan: Plan, rows: Sequence[StepForecast]) -> bool:
     """Return whether the old and the new node can be members while no pod lists both."""
     is_replacement = plan.old is not None and plan.new is not None
-    return bool(isolated_addresses(plan.steps)) or (is_replacement and any(row.hazard for row in rows))
+    return bool(_isolated_addresses(plan.steps)) or (is_replacement and any(row.hazard for row in rows))
 
 
-def isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:
+def _isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:
     """Return the departing and joining addresses if their servers cannot reach each other, otherwise ()."""
     return next((step.apart for step in steps if isinstance(step, RollNextPod) and step.apart), ())
 
@@ -412,7 +412,7 @@ def isolated_addresses(steps: Sequence[Step]) -> tuple[str, ...]:
 def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
     """Return the variable assignments that the shell functions depend on."""
     lines = [f"ns={word(view.namespace)}"]
-    if addresses := isolated_addresses(steps):
+    if addresses := _isolated_addresses(steps):
         leaving, joining = ((node.name if (node := view.node_at(item)) else "") for item in addresses)
         lines[0] += f" leaving={word(leaving)} joining={word(joining)}"
     accepts_stall = any(isinstance(step, RollNextPod) and step.accept_stall for step in steps)
@@ -434,7 +434,7 @@ def variable_assignments(steps: Sequence[Step], view: ClusterView) -> list[str]:
     return [clean(line) if not line.startswith(" ") else line for line in lines]
 
 
-def format_member_assignments(steps: Sequence[Step], view: ClusterView) -> Iterator[str]:
+def _format_member_assignments(steps: Sequence[Step], view: ClusterView) -> Iterator[str]:
     """Yield the lines that set the variables of :data:`CHECK_FUNCTION`.
 
     ``known_ips`` has every address that can be a member at some step. ``kept_ips`` has those that are in NODE_IPS at
@@ -450,7 +450,7 @@ def format_member_assignments(steps: Sequence[Step], view: ClusterView) -> Itera
     yield from (f'kept_ips="$kept_ips "{word(address)}' for address in sorted(set.intersection(*lists)))
 
 
-def find_permissions(code: str) -> list[str]:
+def _find_permissions(code: str) -> list[str]:
     """Return the permissions that the kubectl commands in the shell ``code`` need."""
     code = re.sub(r"(?m)^ *#.*\n", "", code)
     needed = _ALWAYS.split()
@@ -460,7 +460,7 @@ def find_permissions(code: str) -> list[str]:
     return [*dict.fromkeys(needed)]
 
 
-def add_precondition(step: Step, view: ClusterView, call: str) -> str:
+def _add_precondition(step: Step, view: ClusterView, call: str) -> str:
     """Return a call that runs ``call`` only if ``step`` is not blocked. ``view`` is the view before the step."""
     for guard in reversed(_find_guards(step, view)):
         call = f"{' '.join(map(word, guard))} -- {call}"

@@ -63,14 +63,14 @@ class CounterexampleAction:
         if self.kind is MoveKind.HAND:
             return (move.other, move.number - 1) == (self.servers[0], self.length)
         if self.kind is MoveKind.CHANGE:
-            return servers_in_mask(move.members) == self.members
+            return _servers_in_mask(move.members) == self.members
         if self.kind in (MoveKind.ELECT, MoveKind.RIVAL):
-            return servers_in_mask(move.members) == self.members and {*self.servers} <= {*servers_in_mask(move.mask)}
+            return _servers_in_mask(move.members) == self.members and {*self.servers} <= {*_servers_in_mask(move.mask)}
         return self.kind is not MoveKind.COMMIT or move.number - 1 == self.length
 
     @property
     def text(self) -> str:
-        actor, others = server_name(self.server), server_names(self.servers)
+        actor, others = _server_name(self.server), server_names(self.servers)
         if self.kind is MoveKind.ELECT:
             return (
                 f"{actor} is elected leader of term {self.term} by {others} "
@@ -84,7 +84,7 @@ class CounterexampleAction:
         if self.kind is MoveKind.WRITE:
             return f"{actor} appends a client write as entry {self.length}"
         if self.kind is MoveKind.CHANGE:
-            verbs = [f"{'add' if s in self.members else 'remove'} {server_name(s)}" for s in self.servers]
+            verbs = [f"{'add' if s in self.members else 'remove'} {_server_name(s)}" for s in self.servers]
             return (
                 f"{actor} starts to {' and '.join(verbs)}: entry {self.length}, "
                 f"configuration {server_names(self.members)}"
@@ -103,15 +103,15 @@ class CounterexampleAction:
         return f"{actor} fails permanently"
 
 
-def server_name(server: int) -> str:
+def _server_name(server: int) -> str:
     return f"s{server + 1}"
 
 
 def server_names(servers: Sequence[int]) -> str:
-    return " ".join(server_name(server) for server in servers)
+    return " ".join(_server_name(server) for server in servers)
 
 
-def describe_steps(model: MembershipModel, steps: list[ModelTransition]) -> tuple[CounterexampleAction, ...]:
+def _describe_steps(model: MembershipModel, steps: list[ModelTransition]) -> tuple[CounterexampleAction, ...]:
     """Convert the model's transitions ``steps`` to actions that an operator can read.
 
     The model records only which servers could have voted in an election, so specific voters are chosen here. If a term
@@ -135,12 +135,12 @@ def describe_steps(model: MembershipModel, steps: list[ModelTransition]) -> tupl
 
 
 def _election_action(move: Move, voters: tuple[int, ...]) -> CounterexampleAction:
-    return CounterexampleAction(move.kind, move.server, move.number, servers_in_mask(move.members), voters)
+    return CounterexampleAction(move.kind, move.server, move.number, _servers_in_mask(move.members), voters)
 
 
 def _minimal_majorities(move: Move) -> Iterator[tuple[int, ...]]:
     """Yield each smallest set of voters that can win the election ``move``. Every set includes the candidate."""
-    others = [server for server in servers_in_mask(move.mask) if server != move.server]
+    others = [server for server in _servers_in_mask(move.mask) if server != move.server]
     for chosen in combinations(others, majority(move.members) - 1):
         yield move.server, *chosen
 
@@ -151,17 +151,17 @@ def _to_action(model: MembershipModel, state: State, step: ModelTransition) -> C
     term, length, members = logs.terms[log][-1], len(logs.path[log]) - 1, logs.configurations[log][-1]
     servers: tuple[int, ...] = ()
     if move.kind is MoveKind.CHANGE:
-        servers = servers_in_mask(move.members ^ move.mask)
+        servers = _servers_in_mask(move.members ^ move.mask)
     elif move.kind is MoveKind.HAND:
         servers, length = (move.other,), move.number - 1
     elif move.kind is MoveKind.COMMIT:
         members, length = move.members, move.number - 1
-        counted = servers_in_mask(members | model.joinable_servers_mask(state[FIRST_LOG + move.server]))
+        counted = _servers_in_mask(members | model.joinable_servers_mask(state[FIRST_LOG + move.server]))
         servers = tuple(s for s in counted if logs.common_prefix_length(state[FIRST_LOG + s], log) >= move.number)
-    return CounterexampleAction(move.kind, move.server, term, servers_in_mask(members), servers, length)
+    return CounterexampleAction(move.kind, move.server, term, _servers_in_mask(members), servers, length)
 
 
-def servers_in_mask(mask: int) -> tuple[int, ...]:
+def _servers_in_mask(mask: int) -> tuple[int, ...]:
     return tuple(server for server in range(mask.bit_length()) if mask >> server & 1)
 
 
@@ -233,7 +233,7 @@ def explore(
         for step in model.transitions_from(state):
             transitions += 1
             if step.broken is not None:
-                actions = describe_steps(model, _rebuild_steps(model, explorer.path_to(state), step.broken))
+                actions = _describe_steps(model, _rebuild_steps(model, explorer.path_to(state), step.broken))
                 spent = time.process_time() - started
                 return Violation(rules, bounds, judged, step.broken, actions, len(explorer.known), spent)
             explorer.add(model.canonical_state(step.state), depth + 1, state)

@@ -219,7 +219,7 @@ def spec_from_files(
     )
     if view is not None:
         spec = with_installation(spec, view)
-        spec = replace(spec, uncopied_problems=find_uncopied_problems(view, cluster.files, spec))
+        spec = replace(spec, uncopied_problems=_find_uncopied_problems(view, cluster.files, spec))
     return LabFromFiles(
         spec,
         cluster.assumptions,
@@ -433,7 +433,7 @@ def _node_name_from_address(address: str) -> str:
     return address.replace(":", "-").strip("-")
 
 
-def find_uncopied_problems(
+def _find_uncopied_problems(
     view: ClusterView, files: Mapping[str, NodeFiles], spec: ClusterSpec
 ) -> tuple[tuple[str, str], ...]:
     """Return the ID and the description of each blocking problem that ``view`` has, but the lab ``spec`` does not.

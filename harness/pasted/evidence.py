@@ -99,7 +99,7 @@ class EvidenceFinder:
             self._times.append(section.at)
         if _CERTIFICATE_COMMAND.search(section.command):
             self._certificate_outputs.append((section, command.pod))
-        for item in find_described_messages(section, command):
+        for item in _find_described_messages(section, command):
             origin = _Origin.EVENT if item.is_event else _Origin.KUBERNETES
             self._found.append(_Found(item.message, section.source(item.line), item.pod, origin))
         self._found += _read_log(section, command)
@@ -211,7 +211,7 @@ class Described(NamedTuple):
     is_event: bool = False
 
 
-def find_described_messages(section: CommandSection, command: ParsedCommand) -> Iterator[Described]:
+def _find_described_messages(section: CommandSection, command: ParsedCommand) -> Iterator[Described]:
     """Yield the container states and warning events of the ovn-central pods in ``section``."""
     if section.command.endswith(POD_MESSAGES):
         lines = [(number, line) for number, line in section.lines() if line.strip()]

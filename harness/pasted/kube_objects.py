@@ -275,7 +275,7 @@ def _rejects_malformed(read: Callable[[ParsedObject], T]) -> Callable[[ParsedObj
             except KeyError:
                 # Repeat the call to get the missing field's full path. That needs a copy of the object, so it is done
                 # only now.
-                return read(replace(found, item=with_paths(found.item)))
+                return read(replace(found, item=_with_paths(found.item)))
         except KeyError as error:
             raise found.source.input_error(
                 f"this {kind} lacks the required field {error.args[0]}", todo=_SAVE_ADVICE
@@ -296,14 +296,14 @@ class _Fields(dict[str, Any]):
         raise MissingField(f"{self.prefix}{key}")
 
 
-def with_paths(value: Any, path: str = "") -> Any:
+def _with_paths(value: Any, path: str = "") -> Any:
     """Return a copy of ``value`` in which reading a missing key raises :class:`MissingField`."""
     if isinstance(value, list):
-        return [with_paths(item, f"{path}[{index}]") for index, item in enumerate(value)]
+        return [_with_paths(item, f"{path}[{index}]") for index, item in enumerate(value)]
     if not isinstance(value, dict):
         return value
     prefix = f"{path}." if path else ""
-    fields = _Fields({key: with_paths(item, f"{prefix}{key}") for key, item in value.items()})
+    fields = _Fields({key: _with_paths(item, f"{prefix}{key}") for key, item in value.items()})
     fields.prefix = prefix
     return fields
 

@@ -204,7 +204,7 @@ def parse_directory_listing(section: CommandSection, parsed_command: ParsedComma
     if "ovn" not in directory or directory.startswith(("/var/log/", "/var/run/", "/run/")):
         return None
     origin = without_uncertain_origin(section, parsed_command)
-    files = read_listing(section)
+    files = _read_listing(section)
     names, skipped = tuple(sorted(files.names)), tuple(files.skipped)
     return DirectoryListing(section.source(), directory, names, origin.pod, origin.host, files.sizes, skipped=skipped)
 
@@ -226,7 +226,7 @@ class ListedFiles:
     skipped: list[SkippedLine] = field(default_factory=list)
 
 
-def read_listing(section: CommandSection) -> ListedFiles:
+def _read_listing(section: CommandSection) -> ListedFiles:
     """Return the files that the ``ls`` command of ``section`` has printed."""
     lines = [(number, line.strip()) for number, line in section.lines() if line.strip()]
     is_long = any(_LONG.fullmatch(line) for _, line in lines)

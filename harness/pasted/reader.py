@@ -155,25 +155,25 @@ def _handle_merge_error(
     if facts.strangers:  # The unrecognized input was probably meant to provide the missing data.
         raise facts.strangers[0][1] from None
     if partly and (is_collected or error.kind is InputProblem.CONFLICT):
-        return describe_unexplained(facts, namespace, error)
+        return _describe_unexplained(facts, namespace, error)
     if is_collected:
-        raise Refused(error.seen, why=explain_error(facts, error), todo=error.todo) from None
+        raise Refused(error.seen, why=_explain_error(facts, error), todo=error.todo) from None
     raise error
 
 
-def describe_unexplained(facts: PastedFacts, namespace: str | None, error: BadInput) -> KnownCluster:
+def _describe_unexplained(facts: PastedFacts, namespace: str | None, error: BadInput) -> KnownCluster:
     """Return a cluster that has only the Raft statuses in ``facts``, and a blocking finding that reports ``error``."""
     namespace = namespace or next(iter(facts.namespaces), None)
     empty = ClusterView(0.0, namespace or "kube-system", DEFAULT_NODE_LABEL, DEFAULT_DATABASE_DIRECTORY, (), (), (), ())
     cluster = KnownCluster(replace(empty, unknown=frozenset(Fact), from_input=True))
     with suppress(OvnswapError):
         cluster = merge_facts(PastedFacts(answers=facts.answers, storage=facts.storage), namespace, None, partly=True)
-    unsupported = (error.seen, explain_error(facts, error), _ADVICE, UNEXPLAINED_STATE)
+    unsupported = (error.seen, _explain_error(facts, error), _ADVICE, UNEXPLAINED_STATE)
     central = cluster.view.workload(CENTRAL) or Workload("Deployment", CENTRAL, CENTRAL, 0, {}, 0, 0, 0, 0)
     return replace(cluster, view=replace(cluster.view, workloads=(replace(central, unsupported=unsupported),)))
 
 
-def explain_error(facts: PastedFacts, error: BadInput) -> str:
+def _explain_error(facts: PastedFacts, error: BadInput) -> str:
     """Return the cause of ``error``, followed by the first request that failed during the collection."""
     causes = [error.why] if error.why else []
     causes += [f"{failure.source} reports: {failure.error}" for failure in facts.failed_requests[:1]]

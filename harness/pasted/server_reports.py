@@ -1,7 +1,7 @@
 """Determine each database server's state, from its own response or from what its peers report about it.
 
-Each storage status is assigned to its server, and the errors of servers that cannot be identified are kept. This module
-also recognizes servers that use a second network for Raft instead of the addresses of their pods.
+Each storage status is assigned to its server, and the errors of servers that cannot be identified are kept. A server
+may use a second network for Raft, so its address can differ from that of its pod.
 """
 
 from __future__ import annotations
@@ -76,8 +76,9 @@ def with_storage(
     A storage status is skipped if a response in ``answers`` includes a newer one. If the only information about a
     server is that its storage is damaged, a report is added for it.
 
-    A storage status of an unknown server is skipped, and :mod:`._storage_owners` reports its error. It cannot be
-    attributed to the leader, even if ``kubectl ko`` printed it, because another pod may have had the leader label.
+    A storage status of an unknown server is skipped, and :func:`find_unidentified_damage` reports its error. It
+    cannot be attributed to the leader, even if ``kubectl ko`` printed it, because another pod may have had the leader
+    label.
     """
     latest: dict[tuple[Database, str], StorageStatus] = {}
     for item in storage:

@@ -143,7 +143,7 @@ def split_sections(given: Text) -> Iterator[CommandSection]:
 
     Together, the sections contain every line except the commands themselves.
     """
-    text = strip_common_prefixes(plain(given.content))
+    text = _strip_common_prefixes(plain(given.content))
     command = host = ""
     section_start = position = 0
     first = number = 1
@@ -264,7 +264,7 @@ def parse_command(section: CommandSection) -> ParsedCommand:
     return ParsedCommand(program, arguments, namespace, pod[0] if pod is not None else "", host, database)
 
 
-def strip_common_prefixes(text: str) -> str:
+def _strip_common_prefixes(text: str) -> str:
     """Return ``text`` without quote markers, table borders, Markdown fences and common line prefixes."""
     if text.startswith(">") or "\n>" in text:
         text = _QUOTE_MARKER_PATTERN.sub("", text)

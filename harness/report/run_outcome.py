@@ -326,7 +326,7 @@ def outcome_data(run: RunOutcome) -> dict[str, Any]:
             for database, periods in run.unobserved.items()
         },
         "end": final_state,
-        **serialize_ports(run.steps),
+        **_serialize_ports(run.steps),
     }
 
 
@@ -385,7 +385,7 @@ def format_port_lines(plan: Plan, results: Sequence[RecordedStep | StepOutcome])
             yield from (f"ports:   {clean(line)}" for line in result.reply.splitlines())
 
 
-def serialize_ports(results: Sequence[RecordedStep]) -> dict[str, Any]:
+def _serialize_ports(results: Sequence[RecordedStep]) -> dict[str, Any]:
     """Return the key ``ports`` of a run's JSON, or no key if the run did not complete the check."""
     for result in reversed(results):
         if result.ports is not None:

@@ -299,7 +299,7 @@ def _find_destination(argv: list[str]) -> dict[str, str]:
 def _parse_helm_command(argv: list[str], command: RunbookCommand, shell: Shell | None) -> RunbookCommand:
     """Return ``command`` as an upgrade of the chart, or unchanged if lint cannot determine its effect."""
     try:
-        upgrade = read_traced_upgrade(argv[1:], shell)
+        upgrade = _read_traced_upgrade(argv[1:], shell)
     except RejectedByHelm as error:
         return replace(command, verb="chart", parts={"error": f"{error.problem}: {error.cause}", "fix": error.fix})
     except UnsupportedHelmInput as error:
@@ -397,7 +397,7 @@ def _describe_expected(argv: list[str]) -> str:
     )
 
 
-def read_traced_upgrade(arguments: list[str], shell: Shell | None) -> ChartUpgrade | None:
+def _read_traced_upgrade(arguments: list[str], shell: Shell | None) -> ChartUpgrade | None:
     """Read an upgrade of Kube-OVN that runs in ``shell``. Raise :class:`HelmError` if it cannot be read.
 
     Return None for another Helm command, or if the member list may be in a file that ``shell`` does not have. Only a

@@ -80,14 +80,14 @@ def is_mentioned(text: str, word: str) -> bool:
     return re.search(rf"(?<![\w.-]){re.escape(word)}(?![\w-]|\.\d)", text) is not None
 
 
-def name_from_address(address: str) -> str:
+def _name_from_address(address: str) -> str:
     """Return the name of a node that the file does not name."""
     return address.replace(":", "-").strip("-")
 
 
 def _create_node(taken: Sequence[str]) -> _Node:
     address = next_free_address(taken)
-    return name_from_address(address), address
+    return _name_from_address(address), address
 
 
 def _merge_names_with_addresses(nodes: list[_Node], members: int, text: str) -> list[_Node]:
@@ -97,7 +97,7 @@ def _merge_names_with_addresses(nodes: list[_Node], members: int, text: str) -> 
     """
     nodes = list(nodes)
     names = [node for node in nodes if not is_mentioned(text, node[1])]
-    addresses = [node for node in nodes if is_mentioned(text, node[1]) and node[0] == name_from_address(node[1])]
+    addresses = [node for node in nodes if is_mentioned(text, node[1]) and node[0] == _name_from_address(node[1])]
     if len(nodes) - min(len(names), len(addresses)) > members:
         return nodes
     while len(nodes) > members:
@@ -173,7 +173,7 @@ def apply_stated_nodes(
         if address in addresses.values():
             continue
         if index < spec.members:
-            current.append((name_from_address(address) if node in addresses else node, address))
+            current.append((_name_from_address(address) if node in addresses else node, address))
         elif node not in addresses and not is_ip(node):
             others.append((node, address))
     if spec.nodes:

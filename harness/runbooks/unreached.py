@@ -269,7 +269,7 @@ def _walk_statements(root: Node) -> Iterator[tuple[str, Node, bool]]:
         has_heredoc = any(child.type == "heredoc_redirect" for child in node.children)
         is_remote_script = has_heredoc and body is not None and re.search(r"\b(?:ssh|(?:ba)?sh)\b", _source(body))
         if node.type == "function_definition" and name is not None:
-            key = make_function_key(bash_grammar.node_source(name))
+            key = _make_function_key(bash_grammar.node_source(name))
             nodes += [(key, child) for child in reversed(node.children) if child != name]
         elif node.type == "command" or is_remote_script or _overwrites_database(node):
             yield function, node, True
@@ -415,7 +415,7 @@ class Statement:
     callable_text: str
 
 
-def make_function_key(name: str) -> str:
+def _make_function_key(name: str) -> str:
     """Return the word by which calls of a function are found. For ``lib::stop``, that is ``stop``."""
     return "".join(_WORD.findall(name)[-1:])
 

@@ -116,7 +116,7 @@ class ScenarioExecutor(MonitoredExecutor):
         self._margins: dict[Database, int] = {}
         self._recorded_samples = 0
         self._step = 0, "before the first step" if plan is not None else "outside a plan"
-        self.procedure = label_procedure(plan) if plan is not None else OBSERVED
+        self.procedure = _label_procedure(plan) if plan is not None else OBSERVED
         self.record_initial_state(before := executor.view())
         current_log().versions.add(before.versions)
         # A production run exempts every quorum loss, because an unknown fault may have caused it. Turn that exemption
@@ -241,7 +241,7 @@ class ScenarioExecutor(MonitoredExecutor):
             self.worst = min(self.worst, sample.margin)
 
 
-def label_procedure(plan: Plan) -> str:
+def _label_procedure(plan: Plan) -> str:
     """Return the plan's name in the summary. A built-in plan to which the user has added steps is a custom plan."""
     has_own_steps = any(getattr(step, "origin", None) for step in plan.steps)  # A mutant wraps a step.
     if has_own_steps and plan.procedure in (ProcedureName.GUARDED, ProcedureName.DOCUMENTED):

@@ -1,6 +1,6 @@
 """The lab's programs that search, edit and format text.
 
-grep selects and formats lines as GNU grep does. Its functions receive the value of each option by its letter.
+grep selects and formats lines as GNU grep does.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ async def grep(call: ProgramCall) -> int:
     options |= {"egrep": {"E": ""}, "fgrep": {"F": ""}}.get(call.name, {})
     if "e" not in options and not rest:
         return call.fail("usage: grep [OPTION]... PATTERNS [FILE]...", 2)
-    regex = compile_grep_patterns((options["e"] if "e" in options else rest.pop(0)).split("\n"), options)
+    regex = _compile_grep_patterns((options["e"] if "e" in options else rest.pop(0)).split("\n"), options)
     try:
         files = [await _read_lines(call, [path]) for path in rest or ["-"]]
     except NoFile as problem:
@@ -45,7 +45,7 @@ async def grep(call: ProgramCall) -> int:
     if files[1:] and "q" not in options and ("h" not in options or options.keys() & {*"ABcmn"}):
         raise Unknown("grep with several files: not supported by the lab")
     lines = [line for file in files for line in file]
-    matches, output = run_grep(regex, lines, options)
+    matches, output = _run_grep(regex, lines, options)
     if matches and options.keys() & {"q", "m"}:
         call.shell.watcher.taken = sum(len(line) + 1 for line in lines[: matches[-1] + 1])
     call.write_lines(output)
@@ -260,7 +260,7 @@ async def base64_(call: ProgramCall) -> int:
     return 0
 
 
-def compile_grep_patterns(patterns: Sequence[str], options: Mapping[str, str]) -> re.Pattern[str]:
+def _compile_grep_patterns(patterns: Sequence[str], options: Mapping[str, str]) -> re.Pattern[str]:
     r"""Combine ``patterns`` into one regular expression. With ``-P``, the group ``kept`` is the part after ``\K``."""
     has_back_reference = "F" not in options and any(re.search(r"\\\d", pattern) for pattern in patterns)
     is_perl_only = "P" in options and (patterns[1:] or "[:" in patterns[0] or {"K", "|"} <= {*patterns[0]})
@@ -278,7 +278,7 @@ def compile_grep_patterns(patterns: Sequence[str], options: Mapping[str, str]) -
     return re.compile(template.format(text), re.IGNORECASE if "i" in options else 0)
 
 
-def run_grep(regex: re.Pattern[str], lines: Sequence[str], options: Mapping[str, str]) -> tuple[list[int], list[str]]:
+def _run_grep(regex: re.Pattern[str], lines: Sequence[str], options: Mapping[str, str]) -> tuple[list[int], list[str]]:
     """Return the indexes of the selected lines, and the lines to print."""
     limit = int(options.get("m", len(lines) + 1))
     if limit < 1:

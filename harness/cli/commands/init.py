@@ -57,7 +57,7 @@ def init(
     Existing files are never overwritten.
     """
     gate_config = format_config({"kube-ovn": kube_ovn, "kubernetes": kubernetes, "members": members})
-    config = find_pytest_config(directory)
+    config = _find_pytest_config(directory)
     _write_new_file(directory / CONFIG_FILE, gate_config.encode())
     repository = _find_enclosing_repository(directory)
     for name, source in _SOURCES.items():
@@ -129,7 +129,7 @@ def _write_new_file(path: Path, content: bytes) -> None:
         click.echo(f"written: {path}")
 
 
-def find_pytest_config(directory: Path) -> Path | None:
+def _find_pytest_config(directory: Path) -> Path | None:
     """Return the file that configures pytest in ``directory``, or None.
 
     Like pytest, this also searches the parent directories. A new pytest.ini would disable the settings in that file.

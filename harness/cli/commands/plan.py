@@ -107,7 +107,7 @@ def _plan(
             request, new_plan, snapshot.view, files, max_stall=max_stall, has_started=is_advisory
         )
     if commands or form in ("sh", "md"):
-        check_restore_export(new_plan)
+        _check_restore_export(new_plan)
     new_plan = replace(new_plan, lab=_select_recorded_releases(context, snapshot.view))
     if not source.lab_description:
         # Bind the plan to the UID from --allow-cluster, which was verified when connecting.
@@ -262,7 +262,7 @@ def _format_plan(
     return lines + [StyledLine(part) for line in source_lines(snapshot) for part in wrap_if_prose(line)]
 
 
-def check_restore_export(plan: Plan) -> None:
+def _check_restore_export(plan: Plan) -> None:
     """Raise :class:`BadInput` if the commands could not read the backup, and warn if they re-create every row."""
     for step in plan.steps:
         if isinstance(step, CompareBackup):

@@ -162,7 +162,7 @@ def _run_parsed(subject: Subject, settings: GateSettings, baseline: GateInput | 
         return replace(no_runs, findings=findings, not_run_reason=str(error))
 
 
-def load_input(name: str, options: GateOptions) -> GateInput:
+def _load_input(name: str, options: GateOptions) -> GateInput:
     """Load one argument of the gate, and decide whether it is parsed into procedures, executed, or both.
 
     A script or other program is executed if that is possible on this machine. So is a document with commands that
@@ -358,7 +358,7 @@ def load_job(name: str, resolver: OptionResolver) -> GateJob:
     options = resolver.resolve(name)
     stubs = load_stubs(options.stub, [name])
     with use_stubs(stubs):
-        gated = load_input(name, options)
+        gated = _load_input(name, options)
         gated.check_size(options.members)
     job, base = GateJob(name, gated, options, stubs), options.base_directory
     if base is None or not options.pull_request:
@@ -395,7 +395,7 @@ def _locate_in_base(name: str, base: Path) -> str:
 
 def _load_baseline(name: str, options: GateOptions) -> GateInput:
     with use_stubs(load_stubs(options.stub, [name])):
-        baseline = load_input(name, replace(options, verb=options.verb or "all"))
+        baseline = _load_input(name, replace(options, verb=options.verb or "all"))
     if baseline.rejected is not None:
         raise BadInput(
             f"cannot compare with {name}", why=baseline.rejected.not_run_reason, todo="use another --against"

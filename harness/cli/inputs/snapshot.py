@@ -95,7 +95,7 @@ def take_snapshot(source: ClusterSource, *, partly: bool = False, whole: bool = 
                 view = executor.verify_files(view)
             is_running = all(view.leader(database) is not None for database in DATABASES)
             assumptions = (FILES_NOT_VERIFIED,) if partly and is_running else ()
-            check_names(view)
+            _check_names(view)
             change = unfinished_change(executor, view)
             notes = (LOGS_NOT_READ.format(", ".join(pods)),) if (pods := find_unread_logs(view)) else ()
             description = connection.describe_cluster(executor)
@@ -162,7 +162,7 @@ def read(source: ClusterSource, *, partly: bool = False, whole: bool = True) -> 
         remarks=(*parsed.view.remarks, *remarks),
         accepted=options.accepted,
     )
-    check_names(view)
+    _check_names(view)
     texts = trim_truncated(texts).texts  # A collection that was skipped must not determine the age.
     collected_at, name = max(
         ((at, item.name) for item in texts if (at := collection_time(item.content))), default=(None, "")
@@ -205,7 +205,7 @@ def print_assumptions(found: ClusterSnapshot) -> None:
         print_message(line)
 
 
-def check_names(view: ClusterView) -> None:
+def _check_names(view: ClusterView) -> None:
     """Raise :class:`BadInput` for names that Kubernetes does not allow, because names are inserted into commands."""
     for kind, names in (("node", [n.name for n in view.nodes]), ("pod", [p.name for p in view.pods])):
         for name in names:

@@ -57,7 +57,7 @@ def read_values(command: HelmCommand, read_file: FileReader, shown_values: str =
     a runbook shows. They override the files, and stand in for the command's only file if that is not available. They
     do not apply to a command without a file that the operator could edit.
     """
-    if not has_editable_file(command):
+    if not _has_editable_file(command):
         shown_values = ""
 
     def require(name: str) -> bytes:
@@ -79,11 +79,11 @@ def read_values(command: HelmCommand, read_file: FileReader, shown_values: str =
             if option == "set-json" and text.lstrip().startswith("{"):  # Only Helm 4 accepts this form.
                 values = merge_values(values, _parse_json_object(text))
             else:
-                apply_assignments(values, option, text, lambda name: require(name).decode(errors="replace"))
+                _apply_assignments(values, option, text, lambda name: require(name).decode(errors="replace"))
     return values
 
 
-def has_editable_file(command: HelmCommand) -> bool:
+def _has_editable_file(command: HelmCommand) -> bool:
     """Return whether ``command`` reads values from a file, other than standard input or a pipe."""
     names = command.list_values_files()
     return any(name != "-" and not name.startswith("/dev/") for name in names) if names else command.has_chart_path
@@ -91,7 +91,7 @@ def has_editable_file(command: HelmCommand) -> bool:
 
 def list_overridden_files(command: HelmCommand, read_file: FileReader, shown_values: str) -> list[str]:
     """Return the available values files in which ``shown_values`` replaces a different value."""
-    if not shown_values or not has_editable_file(command):
+    if not shown_values or not _has_editable_file(command):
         return []
     shown, overridden = _parse_json_object(shown_values), []
     for name in command.list_values_files() or [f"{command.chart}/values.yaml"]:
@@ -221,7 +221,7 @@ class _Builder:
         return [self._copy(item, depth + 1) for item in value] if isinstance(value, list) else value
 
 
-def apply_assignments(values: dict[str, Any], option: str, text: str, read_text: Callable[[str], str]) -> None:
+def _apply_assignments(values: dict[str, Any], option: str, text: str, read_text: Callable[[str], str]) -> None:
     """Update ``values`` with the argument ``text`` of ``option``, such as ``set`` or ``set-json``.
 
     ``read_text`` returns the content of a file, for ``--set-file``.

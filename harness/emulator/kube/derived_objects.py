@@ -1,6 +1,6 @@
 """Generate API objects on demand from the state of the simulated Kubernetes.
 
-Its event log is converted to the Event objects that controllers and kubelets would create.
+Its event log becomes the Event objects that controllers and kubelets would create.
 """
 
 from __future__ import annotations

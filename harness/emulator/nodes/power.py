@@ -1,6 +1,6 @@
 """Reboot and power off the lab's nodes, immediately or after the delay of a ``shutdown`` command.
 
-This module emulates systemd's ``reboot``, ``poweroff``, ``halt``, ``shutdown`` and ``init``.
+The programs ``reboot``, ``poweroff``, ``halt``, ``shutdown`` and ``init`` behave like those of systemd.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.receipt import LESS
 from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
-from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command, subject
+from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command
 from harness.report.switch_text import format_switch_facts
 from harness.report.wording import format_violation
 from harness.runbooks.lint import LintFinding
@@ -566,7 +566,7 @@ def build_replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         case.request.node,
     )
     if not is_script and case.export is None and (not tested.file or case.request.given is None):
-        return ReplayArguments(subject(case))
+        return ReplayArguments(case.request.subject)
     uses_own_cluster = bool(case.spec.nodes) or (False if node else None)
     return ReplayArguments(
         tested.file,

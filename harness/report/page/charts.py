@@ -62,7 +62,7 @@ def element(name: str, *children: object, **attributes: object) -> Markup:
     The keyword ``class_`` becomes the attribute ``class``, and ``a_b`` becomes ``a-b``.
     """
     attribute_text = "".join(
-        f' {escape(key.rstrip("_").replace("_", "-"))}="{escape(format_number(value))}"'
+        f' {escape(key.rstrip("_").replace("_", "-"))}="{escape(_format_number(value))}"'
         for key, value in attributes.items()
         if value is not None
     )
@@ -70,12 +70,12 @@ def element(name: str, *children: object, **attributes: object) -> Markup:
     return Markup(f"<{name}{attribute_text}>{inner}</{name}>")
 
 
-def format_number(value: object) -> object:
+def _format_number(value: object) -> object:
     """Round a float to one decimal place to keep the HTML small. Return other values unchanged."""
     return f"{value:.1f}".removesuffix(".0") if isinstance(value, float) else value
 
 
-def svg_root(
+def _svg_root(
     class_: str, description: str, width: float, height: float, *children: Markup, style: str | None = None
 ) -> Markup:
     """Build an ``svg`` element with ``description`` as its accessible description."""
@@ -172,7 +172,7 @@ class _Chart:
         description = (
             f"Timeline of the run on {self._run.backend}: steps, faults, server roles, fault tolerance and writes"
         )
-        return svg_root("timeline", description, WIDTH, self._y, *self._parts)
+        return _svg_root("timeline", description, WIDTH, self._y, *self._parts)
 
     # -- Rows --
 
@@ -206,7 +206,7 @@ class _Chart:
             next(same_states)
             for _, same_states in groupby(lane.states, lambda state: (state.role, state.term, state.sid))
         ]
-        for start, end, state in state_intervals(changes, self._end_time):
+        for start, end, state in _state_intervals(changes, self._end_time):
             left, width = self._x(start), self._x(end) - self._x(start)
             role = state.role if state.role in ROLES else "left" if state.role else "silent"
             role_text = state.role or "unresponsive"
@@ -278,7 +278,7 @@ def chart_end(run: Recording) -> float:
     return max([run.ended, *steps, *(mark.at for mark in run.marks)])
 
 
-def state_intervals(states: Iterable[ServerState], ended: float) -> Iterator[tuple[float, float, ServerState]]:
+def _state_intervals(states: Iterable[ServerState], ended: float) -> Iterator[tuple[float, float, ServerState]]:
     """Return (start, end, state) for each observed state of one server."""
     return _to_intervals([(item.at, item) for item in states], ended)
 
@@ -337,7 +337,7 @@ def _draw_diagram(run: Recording, database: Database, messages: list[RecordedMes
             rule = line(LEFT_MARGIN, y, width, y, f"across {row.kind.value}")
             parts.append(group(rule, text(LEFT_MARGIN + 6, y - 3, row.description, f"words {row.kind.value}")))
     description = f"Raft messages between the {database} servers from {messages[0].at:.1f} s to {messages[-1].at:.1f} s"
-    return svg_root("spacetime", description, width, height, *parts, style=f"width:{width:.0f}px")
+    return _svg_root("spacetime", description, width, height, *parts, style=f"width:{width:.0f}px")
 
 
 def _draw_arrow(message: RecordedMessage, column: dict[str, float], y: float) -> Markup:

@@ -14,7 +14,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.exposure import exposure_data
 from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
 from harness.report.rehearsal.stalls import stall_data
-from harness.report.rehearsal.text import replay_command, stall_replay_command, subject
+from harness.report.rehearsal.text import replay_command, stall_replay_command
 from harness.report.switch_text import serialize_restarts
 from harness.report.wording import INCONCLUSIVE_OUTCOME
 
@@ -25,7 +25,7 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
         "apiVersion": API_VERSION,
         "kind": "Rehearsal",
         "procedure": request.procedure,
-        "subject": subject(rehearsal.case),
+        "subject": rehearsal.case.request.subject,
         "planDigest": rehearsal.digest,
         "where": rehearsal.where,
         **serialize_releases(rehearsal.case.spec.versions),

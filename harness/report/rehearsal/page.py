@@ -55,7 +55,6 @@ from harness.report.rehearsal.text import (
     short_verdict_line,
     stall_replay_command,
     step_rows,
-    subject,
 )
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import format_switch_facts
@@ -147,7 +146,7 @@ def rehearsal_page(
     other_failures = _other_failures_table(rehearsal, len(recordings))
     worst = find_worst_failure(rehearsal)
     return Page(
-        title=f"Rehearsal: {subject(rehearsal.case)}, {rehearsal.case.request.procedure} procedure",
+        title=f"Rehearsal: {rehearsal.case.request.subject}, {rehearsal.case.request.procedure} procedure",
         verdict=rehearsal.verdict,
         summary=short_verdict_line(rehearsal).removeprefix("verdict: ").removeprefix(f"{rehearsal.verdict}: "),
         conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),
@@ -157,13 +156,13 @@ def rehearsal_page(
         runs=tuple(runs),
         backend=rehearsal.backend,
         grid=build_grid(rehearsal, plan.steps, fails_without_faults=fault_free.has_failed),
-        highlights=tuple(build_summary_sections(replace(rehearsal, fault_free_stall=max(fault_free.stalls)))),
+        highlights=tuple(_build_summary_sections(replace(rehearsal, fault_free_stall=max(fault_free.stalls)))),
         sections=(
-            build_results_section(rehearsal, fault_free),
-            build_plan_section(rehearsal, plan, view, baseline),
+            _build_results_section(rehearsal, fault_free),
+            _build_plan_section(rehearsal, plan, view, baseline),
             build_rollback_section(plan, view, fault_free),
-            build_risks_section(rehearsal, plan),
-            build_faults_section(rehearsal),
+            _build_risks_section(rehearsal, plan),
+            _build_faults_section(rehearsal),
         ),
     )
 
@@ -228,7 +227,7 @@ def _other_failures_table(rehearsal: Rehearsal, recorded_count: int) -> Table:
     return Table("Failures without a timeline", ("outcome", "runs", "description"), rows, frozenset(range(len(rows))))
 
 
-def build_summary_sections(rehearsal: Rehearsal) -> Iterator[PageSection]:
+def _build_summary_sections(rehearsal: Rehearsal) -> Iterator[PageSection]:
     """Yield the section with the worst stalls, and the one with the exempt runs if there are any."""
     yield _build_stalls_section(rehearsal)
     if rehearsal.tally.exempt_runs:
@@ -261,7 +260,7 @@ def _format_cells(rehearsal: Rehearsal, row: StallRow) -> tuple[str, ...]:
         wait += f" ({ENDED_BY_RERUN})"
     idle = "-" if row.idle is None else format_stall(row.idle)
     planned_faults = row.stall.case.planned_faults
-    faults = "; ".join(map(describe_planned_fault, planned_faults))
+    faults = "; ".join(map(_describe_planned_fault, planned_faults))
     steps = "; ".join(describe_step(rehearsal, fault) for fault in planned_faults)
     return row.condition, wait, idle, faults or "-", steps or "-"
 
@@ -270,7 +269,7 @@ def _build_exempt_section(rehearsal: Rehearsal) -> PageSection:
     rows, commands = [], []
     for number, failure in enumerate(rehearsal.tally.attributed_failures, start=1):
         names = dict.fromkeys(name for key in failure.fault_counts for name in key.split(", "))
-        faults = "; ".join(f"{name} ({describe_fault(name)})" for name in names)
+        faults = "; ".join(f"{name} ({_describe_fault(name)})" for name in names)
         damage = format_violation(failure.shortest_run.reasons[1])  # The first reason is the exemption.
         rows.append((str(failure.count), faults, damage, clean(failure.attribution_reason)))
         command = replay_command(failure.shortest_run.case, rehearsal.options, rehearsal.backend)
@@ -331,7 +330,7 @@ def _build_row(rehearsal: Rehearsal, number: int, step: Step, faults: Sequence[N
 def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
     worst = results.worst
     result = OUTCOME_NAMES[worst.verdict]
-    details = [f"Fault: {describe_planned_fault(fault)}" for fault in worst.case.planned_faults]
+    details = [f"Fault: {_describe_planned_fault(fault)}" for fault in worst.case.planned_faults]
     if worst.verdict is not Verdict.VOID:
         result += f", write stall {format_seconds(worst.stall)}"
         if worst.reason:
@@ -364,7 +363,7 @@ def _mark_stall(stall: float) -> GridCell:
     return replace(_LONG_STALL if seconds >= _LONG_STALL_SECONDS else _DONE, mark=str(seconds))
 
 
-def build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageSection:
+def _build_results_section(rehearsal: Rehearsal, fault_free: RunSummary) -> PageSection:
     """Return the section that compares the fault-free run with the worst cases, and counts the runs by outcome."""
     tally = rehearsal.tally
     baseline = {"stall": max(fault_free.stalls), "tolerance 0": fault_free.at_zero, "no quorum": fault_free.without}
@@ -402,16 +401,16 @@ def _worst_case_cells(worst: WorstValue | None) -> tuple[str, str]:
     """Return the worst value of a metric, and the faults of the run that had it."""
     if worst is None:
         return "not measured", "-"
-    faults = "; ".join(map(describe_planned_fault, worst.case.planned_faults))
+    faults = "; ".join(map(_describe_planned_fault, worst.case.planned_faults))
     return format_seconds(worst.seconds), faults if faults and worst.seconds else "-"
 
 
-def describe_planned_fault(fault: PlannedFault) -> str:
+def _describe_planned_fault(fault: PlannedFault) -> str:
     target = f" on {_ROLE_NAMES.get(fault.node, fault.node)}" if fault.node else ""
-    return clean(f"{fault.fault_name}{target} at step {fault.step} ({describe_fault(fault.fault_name)})")
+    return clean(f"{fault.fault_name}{target} at step {fault.step} ({_describe_fault(fault.fault_name)})")
 
 
-def describe_fault(name: str) -> str:
+def _describe_fault(name: str) -> str:
     return SELECTABLE_FAULTS[name].description if name in SELECTABLE_FAULTS else "no fault"
 
 
@@ -429,7 +428,7 @@ def _runs_table(rehearsal: Rehearsal) -> Table:
     return Table("Runs with faults", ("outcome", "runs", "meaning"), tuple(rows), failed)
 
 
-def build_faults_section(rehearsal: Rehearsal) -> PageSection:
+def _build_faults_section(rehearsal: Rehearsal) -> PageSection:
     """Return the section that explains each fault type, gives its outcomes, and shows how to repeat the rehearsal."""
     case = rehearsal.case
     facts = (
@@ -451,7 +450,7 @@ def _faults_table(rehearsal: Rehearsal) -> Table:
         if counts[Verdict.UNSAFE] or counts[Verdict.STUCK]:
             bad.add(len(rows))
         cells = (str(counts[outcome] or "-") for outcome in outcomes)
-        rows.append((name, describe_fault(name), *cells, *map(format_seconds, stalls[name])))
+        rows.append((name, _describe_fault(name), *cells, *map(format_seconds, stalls[name])))
     names = (OUTCOME_NAMES[outcome] for outcome in outcomes)
     headings = ("fault", "what happens", *names, "longest nb stall", "longest sb stall")
     notes = ["Each run is counted in the rows of both its faults."] if rehearsal.pairs else []
@@ -460,7 +459,7 @@ def _faults_table(rehearsal: Rehearsal) -> Table:
     return Table("Outcomes by fault type", headings, tuple(rows), frozenset(bad), " ".join(notes))
 
 
-def build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> PageSection:
+def _build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> PageSection:
     """Return the section that lists the steps. ``view`` shows the lab, and ``baseline`` is the fault-free run."""
     seconds = _measure_steps(baseline)
     summary = f"The plan has {count_noun(len(plan.steps), 'step')}."
@@ -515,7 +514,7 @@ def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary
     return PageSection("Rollback", points=tuple(map(clean, points)))
 
 
-def build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
+def _build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
     """Return the section with the exposure, the faults that do damage, and the limits of the rehearsal."""
     risks = (*_measured_risks(rehearsal), *_plan_risks(plan), *_untested_risks(rehearsal))
     table = Table("", ("risk", "description"), tuple((label, clean(text)) for label, text in risks))

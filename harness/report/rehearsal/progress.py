@@ -58,10 +58,10 @@ def progress_line(
     if tally.by_invariant:
         parts.append(" ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items())))
     parts.append(describe_coverage(tally, fault_step_combinations))
-    return "; ".join([*parts, *format_worst_metrics(tally)])
+    return "; ".join([*parts, *_format_worst_metrics(tally)])
 
 
-def format_worst_metrics(tally: RehearsalTally) -> list[str]:
+def _format_worst_metrics(tally: RehearsalTally) -> list[str]:
     """Format the worst value of each metric so far."""
     return [f"{METRIC_NAMES[name]} {worst.seconds:.0f} s" for name, worst in tally.worst.items()]
 
@@ -113,5 +113,5 @@ class RehearsalLive:
         table.add_row("", ProgressBar(total=self._cells, completed=len(tally.tried), width=WIDTH))
         failures = "  ".join(f"{name} {count}" for name, count in tally.by_invariant.most_common(MAX_INVARIANTS_SHOWN))
         table.add_row("failures", Text(failures, style="red") if failures else Text("none", style="green"))
-        table.add_row("longest", Text("\n".join(format_worst_metrics(tally)) or "-"))
+        table.add_row("longest", Text("\n".join(_format_worst_metrics(tally)) or "-"))
         return Group(Text(f"rehearsing for {self._seconds:.0f} s; press Ctrl-C to stop and keep the results"), table)

@@ -78,15 +78,10 @@ MAX_FAULTS_LISTED = 5
 STEP_HEADINGS = ("step", "fault types tried", "title")
 
 
-def subject(case: Case) -> str:
-    """Return the procedure's command-line arguments, such as ``replace OLD --with NEW``."""
-    return case.request.subject
-
-
 def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str = "sim") -> str:
     """Return the command that replays ``case`` and prints its event log."""
     is_script = case.request.procedure == ProcedureName.SCRIPT
-    is_from_file = is_script or replay_arguments.subject != subject(case)
+    is_from_file = is_script or replay_arguments.subject != case.request.subject
     line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.request.subject_arguments)]
     line += ["--as-is"] if is_script else []
     line += ["--use-sandbox"] if replay_arguments.uses_sandbox else []
@@ -326,7 +321,7 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
         )
         yield f"longest {METRIC_NAMES[name]}: {worst.seconds:.0f} s ({where})"
     procedure = rehearsal.case.request.procedure
-    yield f"rehearsed: {subject(rehearsal.case)}, {procedure} procedure (plan {rehearsal.digest})"
+    yield f"rehearsed: {rehearsal.case.request.subject}, {procedure} procedure (plan {rehearsal.digest})"
     yield f"on: {rehearsal.where}"
     if rehearsal.stopped:
         yield f"incomplete: {rehearsal.stopped}"

@@ -5,8 +5,8 @@
 - A wrong end state is attributed to the change that last set the wrong value. If a change is missing, the failure is
   attributed to the change that made the omission harmful.
 
-The events have the form in which the failures of a plan are explained. This module also detects the mistakes that make
-a recovery lose data, so that a failed run can report its cause and not a symptom.
+The events have the form in which the failures of a plan are explained. :class:`RecoveryObserver` detects the mistakes
+that make a recovery lose data, so that a failed run can report its cause and not a symptom.
 """
 
 from __future__ import annotations

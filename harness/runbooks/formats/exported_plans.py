@@ -225,7 +225,7 @@ def _read_script(text: str, view: ClusterView | None) -> ParsedExport | None:
         )
         exported = dict(enumerate(original, start=1)).get(int(call["number"][:9]))
         try:
-            translated = (step,) if step is not None else translate_script_step(call["arguments"], context, exported)
+            translated = (step,) if step is not None else _translate_script_step(call["arguments"], context, exported)
         except UntranslatableCommand as error:
             unclear.append(UnrecognizedLine(line, command, str(error)))
         else:
@@ -288,7 +288,7 @@ def _read_section(
             continue
         try:
             section_steps += [
-                (step, line, text) for step in translate_command(text, context, None if unedited else original)
+                (step, line, text) for step in _translate_command(text, context, None if unedited else original)
             ]
         except UntranslatableCommand as error:
             # Keep the exported step, so that lint does not also report it as missing.
@@ -347,13 +347,13 @@ class ExportContext:
             raise UntranslatableCommand(f"a value that the plan uses ({', '.join(map(str, known))}) instead of {value}")
 
 
-def translate_command(command: str, context: ExportContext, original: Step | None = None) -> tuple[Step, ...]:
+def _translate_command(command: str, context: ExportContext, original: Step | None = None) -> tuple[Step, ...]:
     """Return the steps that ``command`` performs. A comment or a read-only command has none.
 
     ``original`` is the step that was exported in this place. Raises :class:`UntranslatableCommand`.
     """
     if (guarded := _SCALE_IN.fullmatch(command.strip())) and _is_exported_test(guarded, context.namespace):
-        return (_scale_in(int(guarded["ready"]), translate_command(guarded["scale"], context), original),)
+        return (_scale_in(int(guarded["ready"]), _translate_command(guarded["scale"], context), original),)
     if command.lstrip().startswith("#") or not command.strip():
         return ()
     unknown = UntranslatableCommand(
@@ -457,7 +457,7 @@ def _workload_step(call: RunbookCommand, context: ExportContext, original: Step 
     return None
 
 
-def translate_script_step(arguments: str, context: ExportContext, original: Step | None) -> tuple[Step, ...]:
+def _translate_script_step(arguments: str, context: ExportContext, original: Step | None) -> tuple[Step, ...]:
     """Translate the ``arguments`` of a ``step`` line in an exported script: a title, followed by a command."""
     try:
         _title, *command = shlex.split(arguments)
@@ -472,4 +472,4 @@ def translate_script_step(arguments: str, context: ExportContext, original: Step
             if address != original.address:
                 context.check("addresses", address)
             return (steps.Remove(Database(database), address),)
-    return translate_command(shlex.join(command), context, original)
+    return _translate_command(shlex.join(command), context, original)

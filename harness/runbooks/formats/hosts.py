@@ -1,7 +1,4 @@
-"""Determine the machines on which a command runs, from the heading, sentence or step text above it.
-
-Lint and the lab's inventory share the names of the Ansible groups that contain all members.
-"""
+"""Determine the machines on which a command runs, from the heading, sentence or step text above it."""
 
 from __future__ import annotations
 
@@ -59,6 +56,7 @@ _NAMES = (
     *("ovn_central", "server", "servers", "k3s_server", "k3s_servers", "rke2_server", "rke2_servers"),
 )
 MEMBER_GROUPS = tuple(dict.fromkeys((*_NAMES, *(name.replace("_", "-") for name in _NAMES))))
+"""The Ansible groups that contain all members, both for lint and in the lab's inventory."""
 
 
 def find_named_hosts(text: str) -> str:

@@ -150,7 +150,7 @@ _LEADING_HASH = re.compile(r"\s*(?:(?:[-*+]|\d+[.)])\s+)?#\s*")
 def parse_runbook_parts(text: str) -> list[SourceCommand | Heading]:
     """Return the commands and headings in order, excluding the rollback section (see :func:`find_rollback_lines`).
 
-    If the runbook shows Helm values, they are passed to its ``helm upgrade`` commands (see :mod:`._shown_values`).
+    If the runbook shows Helm values, they are passed to its ``helm upgrade`` commands.
     """
     all_parts, rollback_lines = _parse_document(strip_markup(text)), find_rollback_lines(text)
     commands = {part.text for part in all_parts if isinstance(part, SourceCommand) and not part.aside}
@@ -176,12 +176,12 @@ def _parse_document(numbered: list[tuple[int, str]]) -> list[SourceCommand | Hea
     parser = _RunbookParser(numbered)
     parts = list(parser.parse_parts())
     if parser.has_code_blocks:
-        attach_shown_values([part for part in parts if isinstance(part, SourceCommand)], parser.output_blocks)
+        _attach_shown_values([part for part in parts if isinstance(part, SourceCommand)], parser.output_blocks)
         return parts
     commands, lines = [part for part in parts if isinstance(part, SourceCommand)], dict(numbered)
     if is_hash_comment(commands, lines):
         return list(_RunbookParser(numbered, is_hash_comment=True).parse_parts())
-    for command in find_ambiguous(commands, lines):
+    for command in _find_ambiguous(commands, lines):
         command.aside = EXPECTED_CLEAR_PROMPT
     return parts
 
@@ -320,7 +320,7 @@ class _RunbookParser:
         return [inline_commands.InlineCommand(stripped)]
 
     def _parse_prose_line(self, line: str, at: int) -> list[inline_commands.InlineCommand]:
-        if self._is_hash_comment and has_leading_hash(line):
+        if self._is_hash_comment and _has_leading_hash(line):
             return []
         if (
             self._session
@@ -417,7 +417,7 @@ class OutputDetector:
         self._table = False
 
 
-def has_leading_hash(line: str) -> bool:
+def _has_leading_hash(line: str) -> bool:
     """Check whether ``line`` starts with ``#``, possibly after a bullet or a list number."""
     return _LEADING_HASH.match(line) is not None
 
@@ -428,12 +428,12 @@ def is_hash_comment(commands: Sequence[SourceCommand], lines: Mapping[int, str])
     This is the case if more commands start their line than follow a ``#``, and none of the latter has output.
     ``commands`` is the result of reading each ``#`` as a prompt, and ``lines`` is the document by line number.
     """
-    hashed = [command for command in commands if has_leading_hash(lines[command.line])]
+    hashed = [command for command in commands if _has_leading_hash(lines[command.line])]
     unprompted = [command for command in commands if _starts_with(lines[command.line].lstrip(), command)]
     return 0 < len(hashed) < len(unprompted) and not any(map(_has_output, hashed))
 
 
-def find_ambiguous(commands: Sequence[SourceCommand], lines: Mapping[int, str]) -> list[SourceCommand]:
+def _find_ambiguous(commands: Sequence[SourceCommand], lines: Mapping[int, str]) -> list[SourceCommand]:
     """Return the commands after a ``#`` that the document does not show to be a prompt.
 
     A ``#`` directly before a command is a prompt if all commands start this way. It is also a prompt if this command
@@ -441,7 +441,7 @@ def find_ambiguous(commands: Sequence[SourceCommand], lines: Mapping[int, str]) 
     remark such as "Warning: ..." below a comment looks like output.
     """
     instructions = [command for command in commands if not command.aside]
-    hashed = [command for command in instructions if has_leading_hash(lines[command.line])]
+    hashed = [command for command in instructions if _has_leading_hash(lines[command.line])]
     prompted = [command for command in hashed if _follows_hash(command, lines[command.line])]
     if len(hashed) < len(instructions):
         with_output = list(filter(_has_output, prompted))
@@ -465,7 +465,7 @@ def _has_output(command: SourceCommand) -> bool:
     return any(number == below and OutputDetector().is_output(text) for number, text in command.output)
 
 
-def attach_shown_values(commands: Sequence[SourceCommand], blocks: Sequence[tuple[int, str]]) -> None:
+def _attach_shown_values(commands: Sequence[SourceCommand], blocks: Sequence[tuple[int, str]]) -> None:
     """Export the shown values before each command that may run Helm. ``blocks`` holds (line, text) pairs.
 
     A command gets the values of all blocks above it. If there are none, it gets those of the first block below it.

@@ -1,7 +1,7 @@
-"""Decode runbook files, and define their parts: headings, and commands with the output shown below them.
+"""Read the file of a runbook or program, and the files that it refers to.
 
-This module also distinguishes executable programs from runbooks whose commands an operator runs by hand. It finds the
-files that a script refers to, and decides which of them the script may read.
+A runbook consists of headings, and of commands with the output shown below them. An operator runs those commands by
+hand, whereas a program is executed as a whole. A program may read only some of the files that it refers to.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class SourceCommand:
             the author can make clear that it should be run.
         runs_in_own_shell: Whether a tool such as Ansible runs the command in a separate shell. No operator reads the
             output of such a command.
-        mentioned_hosts: The machines named in the preceding text (see :mod:`.host_hints`).
+        mentioned_hosts: The machines named in the preceding text (see :mod:`.hosts`).
         is_output_checked: Whether a tool repeats the command until its output meets a condition outside ``text``.
     """
 
@@ -237,7 +237,7 @@ def read_bytes(path: Path) -> bytes:
     return read_bounded(path, MAX_PROGRAM_BYTES, "a program")
 
 
-def find_repository(directory: Path) -> Path:
+def _find_repository(directory: Path) -> Path:
     """Return the root of the Git repository that contains ``directory``, or ``directory`` if there is none."""
     for parent in (directory, *directory.parents):
         if os.path.exists(parent / ".git") or _is_extracted_commit(parent):
@@ -264,7 +264,7 @@ class FileReferences:
         self._script = path.resolve()
         parent = self._script.parent
         self.directory = parent.parents[1] if parent.parts[-2:] == (".github", "workflows") else parent
-        self._repository = find_repository(self.directory)
+        self._repository = _find_repository(self.directory)
         self._depth = len(self.directory.relative_to(self._repository).parts)
         self.siblings = {entry.name for entry in self.directory.iterdir() if not entry.name.startswith(".")}
         self.siblings.discard(path.name)

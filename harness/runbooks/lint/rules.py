@@ -117,7 +117,7 @@ ROOT_CAUSE_RULES = (
 
 def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
     """Return the findings for one procedure, sorted by line. A line that is not understood is also an error."""
-    context = LintContext(replace(runbook, steps=tuple(expand_chart_upgrades(runbook, view))), view)
+    context = LintContext(replace(runbook, steps=tuple(_expand_chart_upgrades(runbook, view))), view)
     findings = [
         *unrecognized_line_findings(
             runbook.name, runbook.unclear, suggest_sandbox(runbook.name) if runbook.exported is None else ""
@@ -131,9 +131,9 @@ def lint(runbook: Runbook, view: ClusterView) -> tuple[LintFinding, ...]:
         if has_unknown_lines and lint_rule.id not in UNCONDITIONAL_RULES:
             continue
         findings += [lint_rule.finding(runbook.name, line, problem) for line, problem in lint_rule.check(context)]
-    if is_guessed_removal(runbook):
+    if _is_guessed_removal(runbook):
         certain = set(lint(replace(runbook, verb=REPAIR), view))
-        findings = [finding if finding in certain else mark_as_guess(finding) for finding in findings]
+        findings = [finding if finding in certain else _mark_as_guess(finding) for finding in findings]
     # Deduplicate, because a loop repeats its lines.
     return tuple(sorted(dict.fromkeys(findings), key=lambda finding: finding.line))
 
@@ -173,7 +173,7 @@ def build_line_finding(name: str, file: str, line: int, problem: str, fix: str, 
     return LintFinding(name, level, file, line or 1, problem, reason or title, f"ovnswap explain {name}", fix)
 
 
-def expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
+def _expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[RunbookStep]:
     """Yield the procedure's steps, and add the implicit effects of each Helm upgrade.
 
     These are a step that scales ovn-central, and a step for each NODE_IPS and OVN_DB_IPS that changes. Without
@@ -205,7 +205,7 @@ def expand_chart_upgrades(procedure: Runbook, view: ClusterView) -> Iterator[Run
             lists = dict.fromkeys(lists, addresses)
 
 
-def is_guessed_removal(runbook: Runbook) -> bool:
+def _is_guessed_removal(runbook: Runbook) -> bool:
     """Return whether only a kick suggests that ``runbook`` removes a node. A member is also kicked to let it rejoin."""
     if runbook.verb != PlanVerb.REMOVE or runbook.exported is not None:
         return False
@@ -213,7 +213,7 @@ def is_guessed_removal(runbook: Runbook) -> bool:
     return not any(isinstance(written.step, lasting_changes) for written in runbook.steps)
 
 
-def mark_as_guess(finding: LintFinding) -> LintFinding:
+def _mark_as_guess(finding: LintFinding) -> LintFinding:
     """Return ``finding`` as at most a warning, with a fix that names the assumption."""
     level = WARNING if finding.level == ERROR else finding.level
     return replace(finding, level=level, fix=f"if the node is meant to leave the cluster, {finding.fix}")

@@ -76,7 +76,7 @@ def split_namespace(argv: list[str]) -> tuple[list[str], str | None]:
         elif part.name not in unimportant:
             kept += part.typed
     if kept[1:2] == ["ko"]:
-        arguments, plugin_namespace = translate_plugin_arguments(kept[2:])
+        arguments, plugin_namespace = _translate_plugin_arguments(kept[2:])
         kept, namespace = ["kubectl", "ko", *arguments], plugin_namespace or namespace
     return [*kept, *trailing], namespace
 
@@ -101,7 +101,7 @@ def split_by_target(argv: list[str]) -> list[list[str]]:
     return [[word for at, word in enumerate(argv) if at == target or at not in targets] for target in targets]
 
 
-def translate_plugin_arguments(arguments: list[str]) -> tuple[list[str], str | None]:
+def _translate_plugin_arguments(arguments: list[str]) -> tuple[list[str], str | None]:
     """Return the arguments that follow ``kubectl ko`` in the script's syntax, and the namespace that they select.
 
     Arguments that already have that syntax, or that have no equivalent in it, are returned unchanged.

@@ -138,9 +138,9 @@ class ExportShell(OperatorShell):
             return call.write_lines([f'"{_INSTALLATION_ID}"'])
         change = None
         if call.shell.place and call.name in _CHANGING_PROGRAMS:
-            change = describe_remote_command(call.name, call.words, call.shell.place, self.cluster.view())
+            change = _describe_remote_command(call.name, call.words, call.shell.place, self.cluster.view())
         elif call.name == "kubectl":
-            change = describe_kubectl(call.words)
+            change = _describe_kubectl(call.words)
         run = super().call
         if change is None or self._is_in_change:
             return await run(call, program)
@@ -250,7 +250,7 @@ class CommandCall(ExecutorCall[Reply]):
         return executor.perform(self) if isinstance(executor, ExecutorWrapper) else self._run()
 
 
-def describe_kubectl(words: Sequence[str]) -> Change | None:
+def _describe_kubectl(words: Sequence[str]) -> Change | None:
     """Return the change that kubectl makes with the arguments ``words``, or None if no executor method matches."""
     parsed = [*parse_kubectl_arguments(words)]
     options = {part.name: part.value for part in parsed if not isinstance(part, str)}
@@ -294,7 +294,7 @@ def _describe_workload_change(names: Sequence[str], options: dict[str, str]) -> 
     return None
 
 
-def describe_remote_command(name: str, words: Sequence[str], place: Sequence[str], view: ClusterView) -> Change | None:
+def _describe_remote_command(name: str, words: Sequence[str], place: Sequence[str], view: ClusterView) -> Change | None:
     """Return the change that the program ``name`` makes in a pod or on a node, or None.
 
     ``place`` is the command that reached the pod or node: ``ssh NODE`` or ``kubectl exec POD --``.
