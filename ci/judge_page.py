@@ -34,7 +34,7 @@ from harness.rehearsal.search import shrink
 from harness.rehearsal.search.single_faults import find_injection_points, pseudorandom_order, single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally, fault_step_combinations
-from harness.report.rehearsal.text import replay_command, subject
+from harness.report.rehearsal.text import replay_command
 from harness.util.quoting import clean
 
 ROOT = Path(__file__).parents[1]
@@ -176,7 +176,7 @@ def build_row(baseline: RunSummary, tally: RehearsalTally, total_cases: int, par
     case = baseline.case
     return {
         "procedure": case.request.procedure,
-        "subject": subject(case),
+        "subject": case.request.subject,
         "verb": case.request.verb,
         "nodes": case.spec.members + (case.request.verb == "add"),
         "versions": case.spec.versions.options(),
@@ -219,7 +219,7 @@ def serialize_stall(run: RunSummary | None) -> dict[str, object] | None:
     return {
         "seconds": round(max(run.stalls)),
         "fault": run.case.planned_faults[0].fault_name,
-        "replay": replay_command(run.case, ReplayArguments(subject(run.case))),
+        "replay": replay_command(run.case, ReplayArguments(run.case.request.subject)),
     }
 
 
@@ -236,7 +236,7 @@ def repeat_stored_runs(row: Mapping[str, Any]) -> tuple[dict[str, object], dict[
 
 def _serialize_failure(failing: FailureGroup) -> dict[str, Any]:
     case = failing.shortest_run.case
-    arguments = ReplayArguments(subject(case))
+    arguments = ReplayArguments(case.request.subject)
     return {
         "end": failing.verdict.value,
         "what": clean(failing.words),
