@@ -153,7 +153,7 @@ def _find_inconsistent_hosts(view: ClusterView, old: Node | None, *, inspected: 
     node_ips = lookup.read_node_ips(view)
     listed = frozenset(node_ips)
     labeled = frozenset(node.address for node in view.labelled())
-    ready = frozenset(host for host in listed | nb if _is_node_ready(view, host))
+    ready = frozenset(host for host in listed | nb if lookup.is_host_ready(view, host))
     with_pod = {pod.address for pod in view.pods_of(CENTRAL) if pod.active}
     # If the first host in NODE_IPS has an empty disk, treat it as having a pod, so that the plan starts none there.
     # That pod would bootstrap a new cluster if it found no leader.
@@ -168,11 +168,6 @@ def _find_inconsistent_hosts(view: ClusterView, old: Node | None, *, inspected: 
     if old is not None:
         inconsistent -= {old.address}  # The plan removes this node anyway.
     return inconsistent.union(*(health.duplicate_hosts(view, database) for database in DATABASES))
-
-
-def _is_node_ready(view: ClusterView, host: str) -> bool:
-    node = view.node_at(host)
-    return node is not None and node.ready
 
 
 def _reject_existing_member(view: ClusterView, *, old: Node, new: Node, options: PlanOptions) -> None:

@@ -16,7 +16,7 @@ from harness.cluster.preflight import Advice, Check
 from harness.cluster.view import DatabaseCopy
 from harness.procedures.advice.search import RemedyFinder, diagnose, needs_remedy
 from harness.procedures.diagnosis.conditions.plan_blockers import PAUSE_DELAYED_ROLLOUT
-from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote
+from harness.procedures.diagnosis.failing_pods import evidence_of, find_failing_pods, quote_evidence
 from harness.procedures.diagnosis.node_lists import is_rollout_controlled
 from harness.procedures.steps import PauseRollout
 
@@ -224,7 +224,7 @@ def _find_outage(view: ClusterView, findings: tuple[Check, ...], rebooting: tupl
 def _quote_remaining_pods(view: ClusterView, findings: tuple[Check, ...]) -> tuple[Check, ...]:
     """Add the messages of the failing pods that no finding quotes to the first finding, so that none is omitted."""
     quoted = {item.key for check in findings for item in check.quotes}
-    quotes = quote(view, evidence_of(view, find_failing_pods(view)))
+    quotes = quote_evidence(view, evidence_of(view, find_failing_pods(view)))
     missing = [item for item in quotes if item.key not in quoted]
     if not (missing and findings):
         return findings

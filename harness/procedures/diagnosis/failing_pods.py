@@ -46,7 +46,7 @@ def evidence_of(view: ClusterView, pods: Sequence[Pod]) -> list[Evidence]:
     return [item for item in rate_evidence(view) if item.pod in names and item.message.subject is not Subject.OVNSWAP]
 
 
-def quote(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[Quote, ...]:
+def quote_evidence(view: ClusterView, evidence: Iterable[Evidence]) -> tuple[Quote, ...]:
     """Quote the last few of each pod's most severe messages. A message that several pods share is quoted once."""
     by_pod: dict[str, list[Evidence]] = {}
     for item in evidence:
@@ -72,7 +72,7 @@ def explain_failure(view: ClusterView, check: Check, remedy: Check) -> Check:
         return remedy
     pods = _find_affected_pods(view, check)
     evidence = evidence_of(view, pods)
-    remedy = remedy.with_quotes(quote(view, evidence))
+    remedy = remedy.with_quotes(quote_evidence(view, evidence))
     if check.id not in _GENERAL_FINDINGS or check.cause is not None:
         return remedy
     pods = [pod for pod in pods if _has_own_problem(view, pod)]

@@ -104,3 +104,9 @@ def is_member(view: ClusterView, node: Node) -> bool:
 def find_clients(view: ClusterView) -> tuple[Workload, ...]:
     """Return every workload that reads OVN_DB_IPS. The Kube-OVN documentation names two, but there can be three."""
     return tuple(workload for workload in view.workloads if "OVN_DB_IPS" in workload.env)
+
+
+def is_host_ready(view: ClusterView, host: str) -> bool:
+    """Return whether a Ready node has the address ``host``."""
+    node = view.node_at(host)
+    return node is not None and node.ready

@@ -23,14 +23,7 @@ from harness.procedures.recovery.decisions import (
     keep_cluster,
     keep_source,
 )
-from harness.procedures.recovery.facts import (
-    RecoveryFacts,
-    format_request,
-    is_gone,
-    is_host_ready,
-    is_stopped,
-    is_uninspected,
-)
+from harness.procedures.recovery.facts import RecoveryFacts, format_request, is_gone, is_stopped, is_uninspected
 from harness.procedures.recovery.losses import DatabaseLoss, find_unreachable_hosts
 from harness.procedures.recovery.missing_copies import (
     StandaloneCopy,
@@ -185,7 +178,7 @@ def arrange_cluster(
 ) -> NewCluster:
     """Determine the members of the rebuilt databases, and the old files that must be set aside."""
     view = facts.view
-    dead = {host for loss in losses for _, host in loss.best.members if not is_host_ready(view, host)}
+    dead = {host for loss in losses for _, host in loss.best.members if not lookup.is_host_ready(view, host)}
     others = [node for node in damaged_files.list_members(view, source_node) if node.address != source_node.address]
     cluster = NewCluster(losses, source_node, sb_source, others, dead)
     set_aside = ((loss.database, node) for loss in losses for node in _find_old_files(facts, cluster, loss))

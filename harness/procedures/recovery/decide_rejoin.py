@@ -20,7 +20,7 @@ from harness.procedures.recovery.decisions import (
     RejoiningNode,
     keep_clusters,
 )
-from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_host_ready, is_uninspected
+from harness.procedures.recovery.facts import CopiesAhead, RecoveryFacts, is_uninspected
 from harness.procedures.recovery.missing_copies import explain_uninspected_files, needs_output_error
 from harness.procedures.recovery.refusals import refuse_unread
 from harness.procedures.steps.command_lines import query_all_statuses
@@ -102,7 +102,7 @@ def _has_lost_member(facts: RecoveryFacts) -> bool:
     """Check whether a node that the operator declares lost is down, and is still a member of only one database."""
     view = facts.view
     members = facts.gone_hosts & health.all_member_hosts(view)
-    return any(not is_host_ready(view, host) and not _is_member_of_both(view, host) for host in members)
+    return any(not lookup.is_host_ready(view, host) and not _is_member_of_both(view, host) for host in members)
 
 
 def _find_joining_nodes(view: ClusterView, waiting: list[str], discarded: set[str], ahead: CopiesAhead) -> list[Node]:
@@ -194,7 +194,7 @@ def _has_remaining_work(facts: RecoveryFacts, joins: Joins) -> bool:
     if any(node.address not in joins.hosts for node in view.labelled()):
         return True
     # A recovery never defers the update of a DaemonSet, so its rerun must still remove the addresses of lost nodes.
-    if all(is_host_ready(view, host) for host in facts.gone_hosts):
+    if all(lookup.is_host_ready(view, host) for host in facts.gone_hosts):
         view = omit_deferrable(view)
     clients = lookup.find_clients(view)
     daemonset_apps = {client.app for client in clients if client.kind == "DaemonSet"}

@@ -11,7 +11,7 @@ from harness.procedures.diagnosis.servers import pods_are_listed
 from harness.procedures.planning import lookup
 from harness.procedures.recovery import damaged_files
 from harness.procedures.recovery.decisions import Refuse, Restart, ServerFile, StartOtherMembers, keep_clusters
-from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready, is_stopped
+from harness.procedures.recovery.facts import RecoveryFacts, is_stopped
 from harness.procedures.recovery.losses import DatabaseLoss, describe_quorum
 
 
@@ -111,7 +111,7 @@ def _order_hosts(
         # a cluster if it has no file.
         kicked_hosts = {node.address for _, node in kicked}
         hosts += sorted(health.all_member_hosts(view).difference(hosts))
-        hosts.sort(key=lambda host: (host in kicked_hosts, not is_host_ready(view, host)))
+        hosts.sort(key=lambda host: (host in kicked_hosts, not lookup.is_host_ready(view, host)))
     return tuple(hosts)
 
 
@@ -123,4 +123,4 @@ def _is_member_excluded(view: ClusterView, hosts: tuple[str, ...]) -> bool:
         return False
     pods = (pod for pod in view.pods_of(CENTRAL) if pod.active)
     placed = {pod.address for pod in pods if pod.address in split_list(pod.env.get("NODE_IPS", ""))}
-    return any(is_host_ready(view, host) and host not in placed for host in hosts)
+    return any(lookup.is_host_ready(view, host) and host not in placed for host in hosts)

@@ -131,12 +131,6 @@ def is_stopped(view: ClusterView) -> bool:
     return lookup.require_central(view).replicas == 0
 
 
-def is_host_ready(view: ClusterView, host: str) -> bool:
-    """Return whether a Ready node has the address ``host``."""
-    node = view.node_at(host)
-    return node is not None and node.ready
-
-
 def copy_choice_error(problem: str, *, remediation: str, reason: str = "") -> BadInput:
     """Return an error that the operator resolves by selecting a copy with ``--copy``."""
     return BadInput(problem, why=reason, todo=remediation, kind=CopyProblem.CHOICE_NEEDED)

@@ -10,6 +10,7 @@ from harness.cluster.preflight import OK, Check
 from harness.procedures import steps
 from harness.procedures.plan import Plan
 from harness.procedures.planning.client_updates import add_controller_restart
+from harness.procedures.planning.lookup import is_host_ready
 from harness.procedures.recovery import damaged_files, sources
 from harness.procedures.recovery.decisions import (
     CleanUp,
@@ -24,7 +25,7 @@ from harness.procedures.recovery.decisions import (
     Restart,
     StartOtherMembers,
 )
-from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready, is_stopped
+from harness.procedures.recovery.facts import RecoveryFacts, is_stopped
 from harness.procedures.recovery.losses import describe_quorum
 from harness.procedures.recovery.plan_parts import check_installation, create_plan, set_client_addresses, update_clients
 from harness.procedures.recovery.plan_rebuild import plan_rebuild, plan_rebuild_from_file, plan_rebuild_with_empty_sb

@@ -11,8 +11,9 @@ from harness.cluster.file_states import FileState
 from harness.cluster.preflight import OK, REFUSED, WARN, Advice, Check
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.diagnosis.base import Files
+from harness.procedures.planning.lookup import is_host_ready
 from harness.procedures.recovery.decisions import NewCluster
-from harness.procedures.recovery.facts import RecoveryFacts, is_host_ready
+from harness.procedures.recovery.facts import RecoveryFacts
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.missing_copies import format_output_request, recommend_apply, request_node_files
 from harness.procedures.recovery.plan_parts import check_installation

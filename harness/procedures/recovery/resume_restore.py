@@ -20,8 +20,9 @@ from harness.procedures import steps
 from harness.procedures.advice.remedy import Remedy
 from harness.procedures.advice.returning_members import compact_before_start
 from harness.procedures.plan import Plan
+from harness.procedures.planning.lookup import is_host_ready
 from harness.procedures.recovery.decide_rebuild import arrange_cluster
-from harness.procedures.recovery.facts import RecoveryFacts, gather_facts, is_host_ready, is_stopped
+from harness.procedures.recovery.facts import RecoveryFacts, gather_facts, is_stopped
 from harness.procedures.recovery.final_steps import add_compaction, add_final_steps
 from harness.procedures.recovery.losses import DatabaseLoss
 from harness.procedures.recovery.plan_parts import check_installation, create_plan, set_client_addresses

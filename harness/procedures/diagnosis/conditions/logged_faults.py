@@ -16,7 +16,7 @@ from harness.procedures.diagnosis.failing_pods import (
     MAX_QUOTED_LINES,
     evidence_of,
     find_failing_pods,
-    quote,
+    quote_evidence,
     rate_evidence,
 )
 from harness.util.durations import format_milliseconds
@@ -64,7 +64,7 @@ def _report(view: ClusterView, items: Sequence[Evidence], why: str, todo: str) -
     meaning = f"; {item.message.meaning}" if item.message.meaning else ""
     sentence = f"{problem}: {without_header(item.message.text).strip()}{meaning}"
     finding = Observation(sentence, why, todo, cause=Cause(problem, item.message.meaning))
-    return finding.with_quotes(quote(view, items))
+    return finding.with_quotes(quote_evidence(view, items))
 
 
 def _advise(items: Sequence[Evidence], then: str) -> str:
@@ -201,7 +201,7 @@ def detect_expired_certificate(view: ClusterView, files: Files) -> Iterator[Chec
         _print_expiry_commands(view),
         forbids_all=True,
         cause=expiry,
-    ).with_quotes((*(quotes or _quote_chains(chains)), *quote(view, logged)))
+    ).with_quotes((*(quotes or _quote_chains(chains)), *quote_evidence(view, logged)))
 
 
 def detect_plan_warnings(view: ClusterView, blocking: Collection[Check]) -> list[Check]:
