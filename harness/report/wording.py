@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from harness.cluster import DATABASES
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.plan import Plan, StepForecast
+from harness.procedures.request import PlanRequest
 from harness.procedures.steps import Step
 from harness.util.durations import format_clock
 from harness.util.quoting import clean
@@ -69,8 +70,6 @@ def format_margins(values: Mapping[str, int]) -> str:
 def subject(plan: Plan) -> str:
     """Return the plan's operation (such as ``remove``) and its target nodes, with their addresses."""
     if plan.verb == PlanVerb.RESTORE:  # A restore changes a database, not its target node.
-        from harness.procedures.request import PlanRequest
-
         return clean(PlanRequest.from_plan(plan).description)
     old = f"{plan.old.node} ({plan.old.address})" if plan.old else ""
     new = f"{plan.new.node} ({plan.new.address})" if plan.new else ""
@@ -83,8 +82,6 @@ def short_subject(plan: Plan) -> str:
     """Return the plan's operation (such as ``remove``) and its target nodes, without addresses."""
     if plan.verb in (PlanVerb.RECOVER, PlanVerb.RESTORE):
         # A recovery or restore is not described by an old and a new node, so use its command-line arguments.
-        from harness.procedures.request import PlanRequest
-
         return PlanRequest.from_plan(plan).subject
     if plan.old and plan.new:
         return f"{plan.verb} {plan.old.node} with {plan.new.node}"

@@ -21,13 +21,16 @@ from harness.errors import BadInput
 from harness.manual import document_sections
 from harness.manual.topics import format_details, load_details, remove_links
 from harness.procedures.plan import API_VERSION
+from harness.procedures.rules.base import NotEnforced
+from harness.procedures.steps import Step
+from harness.procedures.steps.arguments import ARGUMENT_FORMS
+from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 from harness.report import json_data
 from harness.report.layout import wrap_text
 
 if TYPE_CHECKING:
     from harness.invariants import Invariant
     from harness.procedures.rules.catalogue import SafetyRule
-    from harness.procedures.steps import Step
 
 _LISTS = ("faults", "topics")
 """The arguments that select a list instead of one ID."""
@@ -92,7 +95,6 @@ def other_explanations() -> list[Explanation]:
     """
     from harness.invariants import CATALOGUE
     from harness.procedures.rules.catalogue import RULES
-    from harness.procedures.steps.base import STEP_CLASSES_BY_NAME
 
     steps = [step for step in STEP_CLASSES_BY_NAME.values() if step.__module__.startswith("harness.")]
     rules = document_sections("lint-rules.md")
@@ -138,9 +140,7 @@ def _explain_supported_commands() -> Explanation:
 
 
 def _explain_safety_rule(rule: SafetyRule) -> Explanation:
-    from harness.procedures.rules.base import NotEnforced
     from harness.procedures.rules.catalogue import Route
-    from harness.procedures.steps import Step
 
     routes = []
     for route in Route:
@@ -179,7 +179,6 @@ def _explain_step(step: type[Step], rules: Iterable[SafetyRule]) -> Explanation:
 
 def _list_arguments(step: type[Step]) -> list[str]:
     """Return a list item for each argument of ``step``, with its default and the values that it accepts."""
-    from harness.procedures.steps.arguments import ARGUMENT_FORMS
 
     items = []
     for field in fields(step):

@@ -57,6 +57,7 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
+from harness.rehearsal.rebind import translate_to_backend
 from harness.rehearsal.replay import replay_case
 from harness.rehearsal.search import fault_plans
 from harness.rehearsal.verdict import Verdict
@@ -555,7 +556,6 @@ def _run_once(
     skipped_command: str,
 ) -> None:
     """Run ``case`` and print its event log. ``skipped_command`` is the runbook's line before which the run stops."""
-    from harness.rehearsal.rebind import translate_to_backend
 
     node_names = case.spec.node_names()
     for fault in case.planned_faults:
