@@ -7,7 +7,7 @@
 :class:`Capability` lists the differences between the backends.
 
 An executor's clock counts *cluster seconds*, which are virtual in ``sim``, scaled in ``ovsdb`` and real in the other
-backends. Time advances only in ``wait`` and ``sleep``, and planned faults are injected during those calls.
+backends. Planned faults are injected only during ``wait`` and ``sleep``. Virtual time also advances only there.
 """
 
 from __future__ import annotations
@@ -324,7 +324,7 @@ class LabExecutor(Executor, Protocol):
         """Make the member ``node`` the leader of ``databases``, or let a spare win its first nb election."""
 
     def retry_write(self, node: str) -> None:
-        """Leave an overwritten insert and its retry in the nb file of ``node``."""
+        """Prepare the nb file of ``node`` as if a client had retried an insert that a new leader overwrote."""
 
     def copies(self, database: Database) -> Iterable[frozenset[str]]:
         """Return the test client's rows in every file of ``database`` on every machine, including renamed files."""
@@ -366,10 +366,15 @@ class Capability(Enum):
     """The features that only some backends have."""
 
     FAULTS = "faults"
+    """The backend is a lab that can inject faults."""
     PARTITIONS = "partitions"
+    """The lab can partition the network between nodes."""
     NODE_LOSS = "node-loss"
+    """The lab can power off a node."""
     CLIENT = "client"
+    """The lab has a test client that writes to the databases."""
     RAW_FILES = "raw-files"
+    """The servers write real database files, which the lab can read."""
     RAFT_EVENTS = "raft-events"
     """The lab provides the records that servers write to their files."""
     ORDERED_EVENTS = "ordered-events"
@@ -413,5 +418,6 @@ MUTATING_METHODS = (
 )
 """The names of the executor methods that change the cluster and that the properties can check.
 
-A lab reports each call of these methods to its observer. A monitored session rejects any other change.
+A lab reports each call of these methods to its observer. A monitored session rejects any other change, except
+those that only prepare a lab or control ovn-northd, because no property depends on them.
 """

@@ -425,10 +425,10 @@ def test_gate_never_passes_script_that_makes_change_unsupported_by_lab(what: str
         fields = {
             "digest": "",
             "findings": (),
-            "shapes": (),
-            "unfit": (),
-            "stories": (),
-            "tolerated": (),
+            "variants": (),
+            "skipped_variants": (),
+            "failures": (),
+            "tolerated_failures": (),
             "seconds": 0.0,
         }
         stages = (baseline, replace(baseline, name="faults"))

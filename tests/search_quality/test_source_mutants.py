@@ -105,8 +105,8 @@ MUTANTS = {
     ),
     "unquoted name in advice": SourceMutant(
         "harness.procedures.diagnosis.advice_commands:save_file",
-        "{word(f'./{node}-{database.file}')}",
-        "./{node}-{database.file}",
+        'word(f"./{node}-{database.file}")',
+        'f"./{node}-{database.file}"',
         f"{ESCAPING}::test_finding_commands_do_not_execute_payload_in_names[expansion]",
     ),
     "connected server treated as down": SourceMutant(

@@ -28,8 +28,9 @@ def test_advice_restores_replacements_if_old_node_rejoined_one_database(
     site = create_simulated_site(spec, state["schedule"], tmp_path, monkeypatch)
     cluster, installed = site.cluster, site.cluster.view()
     cluster.client().start(skips_idle_writes=True)
-    site.apply("replace", A, "--with", D)
-    site.apply("replace", B, "--with", E)
+    # The stored schedule reaches this state only with the order for which it was found.
+    site.apply("replace", A, "--with", D, "--fewest-restarts")
+    site.apply("replace", B, "--with", E, "--fewest-restarts")
     members = [node.name for node in cluster.view().labelled()]
     cluster.sleep(30)
     rows = {database: read_rows(cluster, database, members) for database in DATABASES}
