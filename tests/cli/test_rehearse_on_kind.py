@@ -170,7 +170,7 @@ def test_rehearse_notes_different_target_role_if_leadership_cannot_be_moved(monk
             lab.move_leadership(database, "fake-control-plane")
         lab.sleep(10)
         lab.move_leadership = lambda database, node: None
-        lab.choose_leader = None
+        lab.choose_leader = lambda node, databases: None
 
     substitute_kind(monkeypatch, prepare=pin_other_leaders)
     result = rehearse("add", "kube-ovn-control-plane4", "--at", f"1:before:crash@{FIRST_NODE}")
