@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import ClassVar
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Fact, NodeFiles, health
@@ -30,6 +30,7 @@ from harness.procedures.steps.base import Goal, PlanPhase, Step, optional_field,
 from harness.procedures.steps.command_lines import CONDITION_PREFIX
 from harness.procedures.steps.leadership import find_leader_hosts, transfer_leadership_away
 from harness.procedures.steps.manual import wait_for_pod_deletion
+from harness.procedures.steps.projection import REPLACEMENT_SECONDS, projected_time, with_central_pods
 from harness.util.quoting import clean, word
 
 RECOVERY_TIMEOUT = 60.0
@@ -345,6 +346,19 @@ class AwaitVoter(Goal):
     def adds_member(self, view: ClusterView) -> bool:
         """Return whether the node joins a working cluster. ``view`` is the state before the step."""
         return all(map(view.leader, DATABASES)) and self.address not in health.all_member_hosts(view)
+
+    def after(self, view: ClusterView) -> ClusterView:
+        """Mark the node's pod as Ready if it was Pending in an existing ReplicaSet.
+
+        Otherwise, a later scale-down of that ReplicaSet would be predicted to delete this pod instead of the old
+        node's. The pod that a planned scale-up adds has no template hash, so it does not compete with the others.
+        """
+        pod = view.central_pod(self.node)
+        if pod is None or pod.phase != "Pending" or not pod.template:
+            return view
+        now = projected_time(view) + REPLACEMENT_SECONDS
+        started = replace(pod, phase="Running", ready=True, ready_since=now)
+        return with_central_pods(view, (started if other is pod else other for other in view.pods_of(CENTRAL)))
 
     def commands(self, view: ClusterView) -> tuple[str, ...]:
         return (command_lines.poll_status_until(view, f"{self.address} is a caught-up voter in nb and sb"),)
