@@ -12,7 +12,7 @@ that a command may ask to transfer.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Pod, health, nb_leader, northd, rollout_order
 from harness.cluster.transfer_risk import CHECKER_ROUND, can_transfer_stop_leader, is_release_known_to_be_affected
@@ -58,7 +58,6 @@ from harness.procedures.rules.printed import (
 )
 from harness.procedures.steps import RemoveStale, RestartPod, Step, command_lines
 from harness.procedures.steps.command_lines import PodDeletion, StepCommand
-from harness.procedures.steps.projection import with_central_pods
 from harness.util.quoting import clean, word
 
 _MAX_TRANSFERS = 16
@@ -93,8 +92,9 @@ def _add_own_checks(step: Step, view: ClusterView, commands: Sequence[PrintedCom
         case steps.ResumeRollout(workload=workload) if workload == CENTRAL:
             return (resume_updated.print_check(view, [str(command) for command in commands]),)
         case steps.AwaitVoter() if step.adds_member(view):
-            pods = (replace(pod, ready=True) if pod.node == step.node else pod for pod in view.pods_of(CENTRAL))
-            return (*commands, *client_ports.print_check(with_central_pods(view, pods), ()))
+            # The later checks skip a pod that is not Ready, so they would not notice that the node has failed to join.
+            wait = others_healthy.print_check(view, [step.node], are_all_members=False)
+            return (*wait, *commands, *client_ports.print_check(step.after(view), ()))
         case steps.ConfirmAddresses():
             return (*commands, addresses_kept.print_check(view, step.value), *_build_final_checks(step, view))
     return (*_build_preconditions(step, view), *commands)

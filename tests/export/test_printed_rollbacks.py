@@ -19,7 +19,7 @@ from harness.cluster import CENTRAL, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.export.markdown import render_runbook
 from harness.export.script import render_script
-from harness.procedures.steps import RollNextPod
+from harness.procedures.steps import AwaitVoter, RollNextPod
 from harness.report.rehearsal.page import build_rollback_section
 from harness.tape import Tape
 from tests.support.operations.operators import Operators
@@ -153,6 +153,15 @@ def find_roll_step(trial: Trial, index: int) -> int:
     return [number for number, step in enumerate(trial.plan.steps, 1) if isinstance(step, RollNextPod)][index]
 
 
+def find_join_step(trial: Trial) -> int:
+    """Return the number of the first step that waits for the new node to join."""
+    return next(
+        number
+        for number, step in enumerate(trial.plan.steps, 1)
+        if isinstance(step, AwaitVoter) or (isinstance(step, RollNextPod) and step.newcomer)
+    )
+
+
 @pytest.mark.parametrize("change", [REMOVE, REPLACE], ids=str)
 def test_rollback_restores_cluster_without_deletion_costs(change: Change, tmp_path: Path) -> None:
     with closing(Trial(replace(change, versions=OLD_KUBERNETES), 1, tmp_path)) as trial:
@@ -176,11 +185,14 @@ def test_rollback_restores_cluster_while_old_pod_terminates(tmp_path: Path, monk
 def test_rollback_restores_cluster_if_new_node_cannot_join(change: Change, tmp_path: Path) -> None:
     """This is the usual reason for a rollback: the step does not finish."""
     with closing(Trial(change, 2, tmp_path)) as trial:
-        number, runbook = find_roll_step(trial, 0), render(trial, render_runbook)
-        run_steps(trial, run_runbook, 1, number - 1)
+        first_roll, number, runbook = find_roll_step(trial, 0), find_join_step(trial), render(trial, render_runbook)
+        run_steps(trial, run_runbook, 1, first_roll - 1)
         assert trial.lab.inject(Fault(FaultKind.DISK_FULL, (trial.plan.new.node,)))
+        run_steps(trial, run_runbook, first_roll, number - 1)
         assert not follow_runbook(trial.lab, runbook, STEP_TIMEOUT, [number])
-        assert roll_back(trial, run_runbook, rollbacks.read_from_runbook(runbook, number), number) == []
+        # The members have just restarted, so only the new node's files can show that it does not have the only copy.
+        instruction = replace(rollbacks.read_from_runbook(runbook, number), may_read_files=True)
+        assert roll_back(trial, run_runbook, instruction, number) == []
 
 
 @pytest.mark.parametrize("change", [GROW, Change("replace", 1, 34)], ids=str)

@@ -122,7 +122,7 @@ LOCK_FREE = _declare_precondition(
     (*_RESTARTS, steps.Remove, steps.RemoveStale, steps.RestartPod, steps.StopCentral),
     code=("harness.operations.apply",),
 )
-OTHERS_HEALTHY = _declare_precondition(others_healthy.RULE, _RESTARTS)
+OTHERS_HEALTHY = _declare_precondition(others_healthy.RULE, (*_RESTARTS, steps.AwaitVoter))
 FILES_INTACT = _declare_precondition(
     files_intact.RULE,
     (*_RESTARTS, steps.Remove, steps.KeepTogether, steps.RemoveStale, steps.SetAside, steps.RestartPod),

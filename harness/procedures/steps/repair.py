@@ -348,13 +348,13 @@ class AwaitVoter(Goal):
         return all(map(view.leader, DATABASES)) and self.address not in health.all_member_hosts(view)
 
     def after(self, view: ClusterView) -> ClusterView:
-        """Mark the node's pod as Ready if it was Pending in an existing ReplicaSet.
+        """Mark the node's pod as Ready.
 
-        Otherwise, a later scale-down of that ReplicaSet would be predicted to delete this pod instead of the old
-        node's. The pod that a planned scale-up adds has no template hash, so it does not compete with the others.
+        Otherwise, the printed commands of later steps would not check this member or move its leaders. A later
+        scale-down could also be predicted to delete this pod instead of the old node's.
         """
         pod = view.central_pod(self.node)
-        if pod is None or pod.phase != "Pending" or not pod.template:
+        if pod is None or pod.ready:
             return view
         now = projected_time(view) + REPLACEMENT_SECONDS
         started = replace(pod, phase="Running", ready=True, ready_since=now)

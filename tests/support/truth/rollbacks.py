@@ -16,6 +16,7 @@ from harness.cli.commands import plan
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
 from harness.cluster.faults import Fault, FaultKind
 from harness.cluster.spec import ClusterSpec
+from harness.pasted.collect import node_script
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.durations import UNKNOWN_DURATIONS
@@ -23,7 +24,8 @@ from harness.tape import Tape
 from tests.support.cli import ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.safety_rules.routes import Task, follow_runbook
-from tests.support.truth.console import run_command
+from tests.support.truth.advice_follower import NODE_SCRIPT
+from tests.support.truth.console import run_command, run_on_node
 from tests.support.truth.lab import Lab
 from tests.support.truth.plan_executor import describe_quorum_loss
 from tests.support.truth.terminal import Terminal
@@ -157,12 +159,14 @@ class Trial:
 class Instruction:
     """A printed rollback: a shell ``command``, or the reverse plan after the step ``continue_through``.
 
-    ``reverse`` has the commands that create the reverse plan and, for a script, run it.
+    ``reverse`` has the commands that create the reverse plan and, for a script, run it. With ``may_read_files``, the
+    operator follows the advice of a refused reverse plan to add a node's files to the input.
     """
 
     command: str = ""
     continue_through: int = 0
     reverse: tuple[str, ...] = ()
+    may_read_files: bool = False
 
     def as_runbook(self) -> Instruction:
         """Return the same instruction for a reverse plan that is exported as a runbook."""
@@ -242,18 +246,30 @@ def follow(trial: Trial, instruction: Instruction) -> None:
         # The estimate simulates the whole export, which would double the time of each test.
         patch.setattr(plan, "_estimate_route", lambda *_: UNKNOWN_DURATIONS)
         for command in instruction.reverse:
-            _run_reverse_command(trial.lab, command, directory)
+            _run_reverse_command(trial.lab, command, directory, may_read_files=instruction.may_read_files)
     if (runbook := directory / "rollback.md").exists():
         assert follow_runbook(trial.lab, runbook.read_text(), STEP_TIMEOUT), "the reverse runbook stopped"
     else:
         assert "sh rollback.sh" in instruction.reverse
 
 
-def _run_reverse_command(lab: Lab, command: str, directory: Path) -> None:
+def _add_requested_node_files(lab: Lab, refusal: str, cluster_file: Path) -> None:
+    """Run the command with which ``refusal`` asks for the files of some nodes, and append its output."""
+    request = NODE_SCRIPT.search(re.sub(r"\\\n *", "", refusal))
+    assert request is not None, refusal
+    command = shlex.join(["sh", "-c", node_script(), "sh", request[2]])
+    with cluster_file.open("a") as file:
+        file.writelines(run_on_node(lab, node, command).out for node in request[1].split())
+
+
+def _run_reverse_command(lab: Lab, command: str, directory: Path, *, may_read_files: bool) -> None:
     command, _, output_file = command.partition(" >")
     match shlex.split(command):
         case ["ovnswap", *arguments]:
             result = ovnswap(*arguments)
+            if result.exit_code != 0 and may_read_files:
+                _add_requested_node_files(lab, result.output, directory / "cluster.txt")
+                result = ovnswap(*arguments)
             assert result.exit_code == 0, result.output
             output = result.stdout
         case ["sh", "collect.sh"]:
