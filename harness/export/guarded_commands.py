@@ -263,8 +263,10 @@ def _guard_roll(
 def _wait_for_roll_members(step: steps.RollNextPod, view: ClusterView) -> Iterator[RuleCheck]:
     serving = find_serving_pods(view)
     listed = find_listed_nodes(view, (step.newcomer, "" if step.last else step.leaver))
-    # NODE_IPS can list a new node that gets its pod only after this rollout.
-    nodes = [node for node in listed if view.central_pod(node) is not None or _is_member(view, node)]
+    # NODE_IPS can list a new node that gets its pod only after this rollout. If that node was just removed, its
+    # previous pod may still be terminating.
+    nodes_with_pod = {pod.node for pod in view.pods_of(CENTRAL) if pod.active}
+    nodes = [node for node in listed if node in nodes_with_pod or _is_member(view, node)]
     if step.newcomer:  # The old node still votes, although NODE_IPS no longer lists it.
         voters = health.live_hosts(view, Database.NB) - {step.newcomer, step.leaver}
         nodes += [pod.node for pod in serving if pod.node is not None and pod.address in voters]

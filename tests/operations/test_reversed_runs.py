@@ -64,12 +64,23 @@ def assert_not_resumed(trial, operators) -> None:
     assert trial.find_members() == members
 
 
-@pytest.mark.parametrize("number", [5, 13, 22])
+@pytest.mark.parametrize("number", [5, 13, 22, 24])
 def test_reverse_runbook_closes_run(trial, operators, number: int) -> None:
     stop_after(trial, operators, number)
     follow_reverse_runbook(trial, operators)
     assert [record.state for record in run_record.load(trial.lab.notes[-1])] == [ABORTED]
     assert_not_resumed(trial, operators)
+
+
+def test_second_reverse_runbook_restores_cluster_if_node_joins_after_first_was_planned(trial, operators) -> None:
+    """The first plan has no kicks, because the new node has no pod yet. Its scale-down must not delete a member."""
+    stop_after(trial, operators, 15)
+    view = trial.lab.view()
+    assert view.central_pod(trial.plan.new.node) is None
+    outdated = plan_reverse(trial)
+    assert not follow_runbook(trial.lab, render_runbook(outdated, outdated.forecast(view), view), STEP_TIMEOUT)
+    follow_reverse_runbook(trial, operators)
+    assert trial.find_damage() + trial.find_differences() == []
 
 
 def test_status_does_not_advise_forward_run_during_reverse_runbook(trial, operators) -> None:

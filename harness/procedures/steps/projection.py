@@ -84,7 +84,9 @@ def with_label(view: ClusterView, name: str, key: str, value: str | None) -> Clu
 
 def with_scheduled_pods(view: ClusterView) -> ClusterView:
     """Return a copy of ``view`` with the unscheduled ovn-central pods assigned to labeled nodes that have no pod."""
-    taken = {pod.node for pod in view.pods_of(CENTRAL)}
+    # A pod that has ended or is terminating frees its node, unless that node is down.
+    down = {node.name for node in view.nodes if not node.ready}
+    taken = {pod.node for pod in view.pods_of(CENTRAL) if pod.active or pod.node in down}
     free = [node for node in view.labelled() if node.name not in taken]
     pods = []
     for pod in view.pods_of(CENTRAL):
