@@ -194,9 +194,9 @@ def test_regression_against_baseline_fails_gate(passed: GateResult, caught: Gate
     assert (same.verdict, same.regressions) == (PASSED, ())
     variant = next(iter(passed.metrics.stall_seconds))
     for name, allowance in (
-        ("stall", compare.MAX_STALL_INCREASE),
-        ("at_zero", compare.MAX_ZERO_TOLERANCE_INCREASE),
-        ("without", 0.0),
+        ("stall_seconds", compare.MAX_STALL_INCREASE),
+        ("zero_tolerance_seconds", compare.MAX_ZERO_TOLERANCE_INCREASE),
+        ("quorum_loss_seconds", 0.0),
     ):
         before = dict(getattr(passed.metrics, name))
         for grown, worse in ((allowance, False), (allowance + 1.0, True)):
