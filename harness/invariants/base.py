@@ -81,7 +81,7 @@ class SetBy:
     """The executor method that sets a part of the cluster state, and the argument ``target`` that selects that part."""
 
     method: str
-    target: object
+    target: str | Database
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,6 @@ from harness.executors.kube import ovsdb_commands, pod_exec
 from harness.executors.kube.executor import KubernetesExecutor
 from harness.operations.backups import create as backups_create
 from harness.operations.backups.store import LOCK_FILE, STAGING_DIRECTORY, BackupStore, open_store
-from harness.util import files
 from tests.support.backups import insert, write_backup
 from tests.support.cli import error_of
 from tests.support.operations.backend_adapter import LabApi, connect_kube_executor
@@ -198,7 +197,9 @@ def test_backup_removes_leftovers_of_killed_backup(backups):
     assert set(backups.directory.iterdir()) == {backups.directory / LOCK_FILE, old, Path(result["directory"])}
 
 
-@pytest.mark.parametrize(("module", "function"), [(files, "write"), (os, "fsync")], ids=["write", "fsync"])
+@pytest.mark.parametrize(
+    ("module", "function"), [(ovsdb_commands, "write_private"), (os, "fsync")], ids=["write", "fsync"]
+)
 def test_full_disk_keeps_old_backups(backups, monkeypatch, module, function):
     def fail(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
