@@ -340,7 +340,9 @@ def _guard_kick(step: steps.Remove, view: ClusterView, commands: Sequence[Printe
     yield kick_quorum.print_check(view, nodes, step.database, is_first_kick=is_first_kick)
     yield from commands
     if is_first_kick:
-        is_removed = is_removed_by_leader(view, nodes, step.database, step.address)
+        # A rollback can kick before it restores NODE_IPS, so the leader may be a member that the list lacks.
+        serving = [pod.node for pod in find_serving_pods(view) if pod.node and pod.address != step.address]
+        is_removed = is_removed_by_leader(view, [*dict.fromkeys([*nodes, *serving])], step.database, step.address)
         yield format_wait(catalogue.KICKS_TOGETHER, is_removed, f"the leader of nb does not list {step.address}")
     else:
         is_removed = printed.is_not_member(view, nodes, (step.database,), step.address)

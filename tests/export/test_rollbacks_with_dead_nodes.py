@@ -37,7 +37,7 @@ def read_instruction(trial: Trial, route: str, number: int) -> Instruction:
 @pytest.mark.parametrize(
     ("change", "number", "route"),
     [
-        *(stop(REPLACE, number, in_ci=number in (16, 23)) for number in range(7, 37) if number != FIRST_KICK),
+        *(stop(REPLACE, number, in_ci=number in (16, 17, 23)) for number in range(7, 37) if number != FIRST_KICK),
         *(stop(ADD, number) for number in range(7, 26)),
         *(stop(REPLACE, number, "script") for number in (16, 20, 21, 23)),
     ],
