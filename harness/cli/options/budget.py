@@ -7,9 +7,29 @@ from __future__ import annotations
 
 import click
 
+from harness.cli.options.common import Decorator
 from harness.errors import BadInput, ExitCode
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
 from harness.util.durations import parse_seconds
+
+_DEPTH_HELP = (
+    "The fixed list of cases to run. standard injects each fault type at each step, "
+    "quick is a short prefix of that list, and full runs every case."
+)
+
+
+def depth_option(default: Depth, help_text: str = _DEPTH_HELP) -> Decorator:
+    """Return the option ``--depth``, which passes a :class:`Depth` to the command."""
+    return click.option(
+        "--depth",
+        type=click.Choice([depth.value for depth in Depth]),
+        default=default.value,
+        show_default=True,
+        callback=lambda _context, _parameter, name: Depth(name),
+        help=help_text,
+    )
+
 
 at_least_option = click.option(
     "--at-least",
