@@ -339,7 +339,7 @@ def test_summary_shows_name_of_procedure_as_text():
     assert format_job_summary([result]).startswith(r"### \[a\](b)&lt;i&gt;\*c\*:")
 
 
-@pytest.mark.parametrize("mode", ["--as-is", "--mutants", "--controller=true"])
+@pytest.mark.parametrize("mode", ["--mutants", "--controller=true"])
 def test_pull_request_is_rejected_in_mode_that_would_ignore_it(mode):
     result = ovnswap("gate", "guarded:remove", "--pull-request", mode)
     assert result.exit_code == 2

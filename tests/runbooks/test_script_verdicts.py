@@ -162,21 +162,3 @@ def test_default_runs_cover_every_change_and_many_fault_types() -> None:
         faults,
         script_campaign.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=2),
     )
-
-
-@pytest.mark.parametrize(
-    ("names", "budget", "verdicts", "code"),
-    [
-        ("good bad", "60s", ["incomplete", "failed"], 1),
-        ("bad good", "0.000001s", ["failed", "inconclusive"], 1),
-        ("good good", "0.000001s", ["inconclusive"], 7),
-        ("bad interrupted good", "60s", ["failed", "interrupted"], 130),
-    ],
-)
-def test_gate_exit_code_reflects_worst_script_verdict(
-    scripts: Path, names: str, budget: str, verdicts: list[str], code: int
-) -> None:
-    paths = [str(scripts / f"{name}.sh") for name in names.split()]
-    result = ovnswap("gate", *paths, "--as-is", "--runs", "2", "--time-budget", budget, "-o", "json")
-    assert [script["verdict"] for script in json.loads(result.stdout)["scripts"]] == verdicts
-    assert result.exit_code == code

@@ -15,7 +15,7 @@ from harness.cli.inputs import programs
 from harness.cli.inputs.files import is_existing_input
 from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
 from harness.cli.inputs.programs import read_file
-from harness.cli.options.budget import apply_min_coverage, at_least_option
+from harness.cli.options.budget import at_least_option
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
@@ -182,9 +182,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     "built-in corpus.",
 )
 @click.option("--mutants", is_flag=True, help="Test the gate itself: inject bugs and count how many it detects.")
-@click.option(
-    "--as-is", is_flag=True, help="Run the scripts in a sandbox without analyzing them (see `ovnswap explain sandbox`)."
-)
+@click.option("--as-is", is_flag=True, help="Run each file as written, and never fill in its nodes or only analyze it.")
 @click.option(
     "--controller",
     metavar="COMMAND",
@@ -293,7 +291,7 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     if options.controller is not None:
         context.exit(_run_controller(options.controller, subjects, resolve("")))
     if options.as_is:
-        context.exit(_run_as_is(subjects, options, resolve))
+        options.reject_options("--as-is", "accept_stall", "node", "verb", "mutants")
     make_directory(options.report, _REPORT_FILES)
     settings = _build_settings(options)
     if options.mutants:
@@ -416,54 +414,6 @@ def _approve_pull_request(
         return current
     released = PullRequestApproval(result.subject, job.load_released_baseline(result.subject), settings).apply(result)
     return released if released.approval else current
-
-
-def _run_as_is(subjects: Sequence[str], options: GateOptions, resolve: Callable[[str], GateOptions]) -> ExitCode:
-    """Implement ``--as-is``: run the scripts without analyzing them first."""
-    from harness.gate import script_campaign
-
-    options.reject_options(
-        "--as-is", "accept_stall", "node", "verb", "mutants", "report", "share_budget", *_SELECTION_OPTIONS
-    )
-    if options.form not in ("text", "json"):
-        raise BadInput(
-            f"-o {options.form} is not supported with --as-is", todo="use -o text or -o json, or remove --as-is"
-        )
-    if missing := [name for name in subjects if not Path(name).is_file()]:
-        raise BadInput(f"script {missing[0]!r} not found", todo="pass the path of a shell or Python script")
-    budget = options.budget_seconds()
-    results: dict[str, script_campaign.ScriptResults] = {}
-    for name in subjects:
-        own = resolve(name)
-        with use_stubs(load_stubs(own.stub, [name])):
-            case = script_campaign.build_script_case(
-                Path(name),
-                own.program_lab,
-                None,
-                own.arguments,
-                notify=print_message,
-                is_size_stated=bool(own.members),
-                new_nodes=own.new_nodes,
-            )
-            script, case = script_campaign.Script(Path(name), own.arguments), replace(case, max_stall=own.max_stall)
-            results[name] = script_campaign.rehearse_script(
-                script, case, options.runs, budget, options.jobs, print_message
-            )
-        if results[name].stopped:
-            break
-    if options.form == "json":
-        write(
-            json_data.dump({"scripts": [script_campaign.script_results_data(*item) for item in results.items()]}),
-            options.path,
-        )
-    else:
-        write(
-            "\n".join(line for item in results.items() for line in script_campaign.format_script_results(*item)),
-            options.path,
-        )
-    return overall_exit_code(
-        apply_min_coverage(result.exit_code, result.coverage_level, options.at_least) for result in results.values()
-    )
 
 
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:

@@ -168,6 +168,10 @@ def _load_input(name: str, options: GateOptions) -> GateInput:
     A script or other program is executed if that is possible on this machine. So is a document with commands that
     cannot be parsed. Raises :class:`BadInput` if the file is not a runbook, or can be neither parsed nor executed.
     """
+    if options.as_is:
+        if not Path(name).is_file():
+            raise BadInput(f"script {name!r} not found", todo="pass the path of a shell or Python script")
+        return GateInput([], build_program(name, read_file(name), options))
     if options.has_stated_nodes:
         return GateInput([], _load_with_stated_nodes(name, options))
     # Check for a saved plan first, so that a YAML plan is not mistaken for an Ansible playbook.
