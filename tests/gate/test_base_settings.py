@@ -194,14 +194,3 @@ def test_renamed_script_is_gated_alone_if_its_base_cannot_run(tmp_path):
     repository.edit(CONFIG, CLUSTER, CLUSTER + TABLE.replace("freeze", "hold"))
     assert gate(repository, 0)["against"] is None
     assert "gated alone" in repository.output
-
-
-@pytest.mark.parametrize(
-    ("change", "digest"), [(move_with_library, "8581913b1d4ca448"), (add_stub, "69549ef943a565c8")]
-)
-def test_approval_from_release_without_base_settings_still_matches(change, digest, tmp_path):
-    """The digests are those that ovnswap 0.8.0 printed to accept all failures of these pull requests."""
-    repository = create_base(tmp_path)
-    repository.edit(change(repository), "kubectl", f"{DELETE_ALL}kubectl")
-    (repository.project / "gate-approvals.txt").write_text(f"{digest} Ticket 7\n")
-    assert gate(repository, 0)["pullRequest"]["approved"]

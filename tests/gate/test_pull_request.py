@@ -11,7 +11,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database, Versions
 from harness.cluster.runs.events import Event, EventKind
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
-from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals
+from harness.gate.baselines.approvals import PullRequestApproval, add_expired_approvals, apply_approvals
 from harness.gate.baselines.case_mapping import map_faults
 from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, explain_new_failure, inherit_gaps
 from harness.gate.report.github import format_annotations, format_job_summary
@@ -238,29 +238,33 @@ def test_one_digest_accepts_every_kind_of_failure_that_summary_lists():
     assert approve(failed, offered.approval_digest).verdict == PASSED
 
 
-@pytest.mark.parametrize(
-    ("digest", "verdicts"),
-    [
-        ("503b90641b3145a3", [PASSED, FAILED, FAILED]),
-        ("d160835b3ca62928", [PASSED, PASSED, FAILED]),
-        (ALL_FAILURES_DIGEST, [PASSED, PASSED, PASSED]),
-    ],
-    ids=["differences", "fault-free-failures", "all-failures"],
-)
-def test_digest_of_0_8_keeps_its_scope(digest, verdicts):
-    results = (replace(gate(), regressions=("slower",)), gate(stall), gate(fail_in_many_ways))
-    assert [approve(result, digest).verdict for result in results] == verdicts
+@pytest.mark.parametrize("has_base_commit", [False, True])
+def test_digest_of_comparison_approves_changed_library_only_outside_pull_request(has_base_commit, tmp_path):
+    (tmp_path / "lib.sh").write_text("sleep 1\n")
+    (path := tmp_path / "a.sh").write_text(". ./lib.sh\n")
+    subject = Subject("a.sh", "remove", file=str(path), data=path.read_bytes())
+    slower = replace(gate(), subject=subject, regressions=("slower",))
+    digest = apply_approvals(slower, subject, PROFILES, {}).approval_digest
+    settings = replace(SETTINGS, pull_request=PullRequest({digest: "ticket"}, tmp_path if has_base_commit else None))
+    assert bool(PullRequestApproval(subject, subject, settings).apply(slower).approval) != has_base_commit
+
+
+@pytest.mark.parametrize("digest", ["d160835b3ca62928", ALL_FAILURES_DIGEST], ids=["fault-free", "all-failures"])
+def test_digest_of_0_8_is_reported_as_expired_beside_new_one(digest):
+    (result,) = add_expired_approvals([approve(gate(stall), digest)], PullRequest({digest: "ticket 3"}))
+    assert (result.verdict, result.expired_approvals) == (FAILED, ("ticket 3",))
+    report = format_job_summary([result])
+    assert "expired: ticket 3" in report
+    assert result.approval_digest in report
 
 
 def test_only_unmerged_approval_of_same_procedure_is_reported_as_expired(tmp_path):
-    failed = gate(stall)
+    failed, other = replace(gate(stall), subject=NEW), replace(NEW, file="b.md")
     earlier, merged = (approve(failed, subject=replace(NEW, data=data)).approval_digest for data in (b"1", b"2"))
-    other = approve(failed, subject=replace(NEW, file="b.md")).approval_digest
     (tmp_path / "gate-approvals.txt").write_text(f"{merged} merged\n")
-    pull_request = PullRequest({earlier: "earlier", merged: "merged", other: "other"}, tmp_path)
-    approval = PullRequestApproval(NEW, OLD, replace(SETTINGS, pull_request=pull_request))
-    assert approval.apply(failed).expired_approvals == ("earlier",)
-    assert approval.apply(gate()).expired_approvals == ()
+    approvals = {earlier: "earlier", merged: "merged", approve(failed, subject=other).approval_digest: "other"}
+    results = add_expired_approvals([approve(failed), replace(gate(), subject=other)], PullRequest(approvals, tmp_path))
+    assert [result.expired_approvals for result in results] == [("earlier",), ()]
 
 
 def test_approval_covers_neither_lost_write_nor_other_cluster():

@@ -41,7 +41,12 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
 from harness.gate import corpus_stage
-from harness.gate.baselines.approvals import PullRequestApproval, apply_approvals, parse_approvals
+from harness.gate.baselines.approvals import (
+    PullRequestApproval,
+    add_expired_approvals,
+    apply_approvals,
+    parse_approvals,
+)
 from harness.gate.baselines.inheritance import inherit_gaps
 from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.gate.changed_files import ChangedSettings, select_procedures
@@ -339,6 +344,7 @@ def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSett
                 results += _approve(job.run(selected), job, selected, approvals)
             if stop.signal_received:
                 break
+    results = add_expired_approvals(results, PullRequest(approvals, options.base_directory))
     _write_reports(results, [], options)
     _print_results(results, options)
     return ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)]
@@ -389,7 +395,8 @@ def _approve(
     for result in results:
         compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
         if settings.pull_request is not None:
-            yield _approve_pull_request(_inherit_gaps(result, job, settings.pull_request), compared, job, settings)
+            approval = PullRequestApproval(result.subject, compared, settings)
+            yield approval.apply(_inherit_gaps(result, job, settings.pull_request))
         elif compared is not None:
             # Stored approvals cover the plans for the other releases too.
             yield apply_approvals(result, compared, settings.all_profiles, approvals)
@@ -403,17 +410,6 @@ def _inherit_gaps(result: GateResult, job: GateJob, pull_request: PullRequest) -
         with suppress(UnusableBaseline):
             return inherit_gaps(result, job.baseline.select_baseline(result.subject), pull_request)
     return result
-
-
-def _approve_pull_request(
-    result: GateResult, baseline: Subject | None, job: GateJob, settings: GateSettings
-) -> GateResult:
-    """Return ``result`` with its approval applied, which may have the digest that ovnswap 0.8.0 printed."""
-    current = PullRequestApproval(result.subject, baseline, settings).apply(result)
-    if current.approval or not current.approval_digest or job.options.base_directory is None:
-        return current
-    released = PullRequestApproval(result.subject, job.load_released_baseline(result.subject), settings).apply(result)
-    return released if released.approval else current
 
 
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:

@@ -347,16 +347,6 @@ class GateJob:
             _skip_renamed_baseline(self.name, self.previous_name, error)
         return self.gated.run_gate(settings)
 
-    def load_released_baseline(self, subject: Subject) -> Subject | None:
-        """Return the baseline of ``subject`` that the approvals of ovnswap 0.8.0 cover.
-
-        That release gave the baseline the new settings, and did not follow renames.
-        """
-        if self.options.base is not None:
-            with suppress(BadInput):
-                return _load_baseline(self.options.base, self.options).select_baseline(subject)
-        return None
-
 
 def load_job(name: str, resolver: OptionResolver) -> GateJob:
     options = resolver.resolve(name)

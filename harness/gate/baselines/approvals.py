@@ -14,14 +14,12 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from enum import IntEnum
 
 from harness.cluster import Versions
-from harness.cluster.problems import WRITE_STALL
 from harness.errors import BadInput
 from harness.gate.baselines.read_files import APPROVALS_FILE, hash_file, list_read_files
-from harness.gate.result import FAILED, FAULT_FREE_STAGES, GateResult
-from harness.gate.settings import GateSettings
+from harness.gate.result import FAILED, GateResult
+from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.subject import Subject
 from harness.procedures.steps.base import identify_step
 from harness.runbooks.lint import NOTE, LintFinding
@@ -30,24 +28,13 @@ from harness.util.terminal_text import decode_lenient
 _APPROVAL_PATTERN = re.compile(r"(?P<digest>[0-9a-f]{16})\s+(?P<reason>\S.*)")
 _NAME_DIGITS = 4
 """The number of leading digits of a pull request's digest that depend only on the procedure's name."""
+_DIGEST_VERSION = 3
+"""A part of a pull request's digest. Earlier values stood for approvals that accepted less."""
 
 
 @dataclass(frozen=True, slots=True)
 class ComparisonFinding(LintFinding):
     """A finding about a step that differs from the baseline."""
-
-
-class _Scope(IntEnum):
-    """The extent of a pull request's approval. Each scope includes the lower ones.
-
-    The gate prints only the digest for ``EVERYTHING``. Earlier releases printed the others, which must not accept
-    more than their reviewers saw. No digest can cover the failed runs themselves, because each shard has other ones.
-    """
-
-    DIFFERENCES = 0
-    FAULT_FREE_FAILURES = 1
-    ALL_FAILURES = 2
-    EVERYTHING = 3
 
 
 def parse_approvals(content: bytes) -> dict[str, str]:
@@ -78,37 +65,28 @@ def apply_approvals(
     approved = _accept_differences(result)
     if result.verdict != FAILED or approved.verdict == FAILED:
         return result
-    digest = _hash([_describe_version(subject, profiles) for subject in (baseline, result.subject)])
+    digest = _hash_comparison(result.subject, baseline, profiles)
     if digest in approvals:
         return replace(approved, approval_digest=digest, approval=approvals[digest])
     return replace(result, approval_digest=digest)
 
 
 class PullRequestApproval:
-    """The approval of a pull request's differences, failures and gaps. ``baseline`` is None for a new procedure."""
+    """The approval of a pull request's differences, failures and gaps. ``baseline`` is None for a new procedure.
+
+    No digest can cover the failed runs themselves, because each shard has other ones.
+    """
 
     def __init__(self, subject: Subject, baseline: Subject | None, settings: GateSettings) -> None:
         assert settings.pull_request is not None, "the settings must be those of a pull request"
-        self._approvals, self._base_directory = settings.pull_request.approvals, settings.pull_request.base_directory
-        versions = [version and _describe_with_files(version, settings.all_profiles) for version in (baseline, subject)]
-        # A change of the cluster leaves both versions the same, but can cause other failures.
-        spec = subject.base
-        releases = [(profile.kubernetes, profile.kube_ovn, profile.ovs) for profile in settings.profiles]
-        cluster = [
-            releases,
-            subject.member_counts,
-            subject.new_nodes,
-            spec.members,
-            spec.addresses(),
-            spec.begin,
-            spec.down,
-        ]
-        self._digests = {scope: _hash([*versions, cluster, scope.value]) for scope in _Scope}
-        self._digests[_Scope.DIFFERENCES] = _hash(versions)  # For a single file, this is the digest of apply_approvals.
-        # The prefix survives an edit, so it shows which procedure an expired approval belongs to.
-        name = os.path.relpath(subject.file) if subject.file else subject.label
-        self._prefix = _hash([name, subject.verb])[:_NAME_DIGITS]
-        self._digests[_Scope.EVERYTHING] = self._prefix + self._digests[_Scope.EVERYTHING][_NAME_DIGITS:]
+        self._approvals = settings.pull_request.approvals
+        self._digest = _hash_pull_request(subject, baseline, settings)
+        self._comparison_digest = ""
+        if baseline is not None:
+            # That digest omits the libraries. In a pull request, it would therefore approve any later edit of them.
+            is_too_narrow = settings.pull_request.base_directory and any(map(list_read_files, (baseline, subject)))
+            if not is_too_narrow:
+                self._comparison_digest = _hash_comparison(subject, baseline, settings.all_profiles)
 
     def apply(self, result: GateResult) -> GateResult:
         """Return ``result`` as approved, or else with the digest that would approve it, if there is one."""
@@ -119,39 +97,43 @@ class PullRequestApproval:
         approved = replace(_accept_failures(_accept_differences(result)), approved_gaps=result.gaps)
         if approved.verdict == FAILED:
             return result
-        if digest := self._find_digest(_find_required_scope(approved)):
+        if self._digest in self._approvals:
+            return replace(approved, approval_digest=self._digest, approval=self._approvals[self._digest])
+        digest = self._comparison_digest
+        if digest and digest in self._approvals and not result.failures and not result.gaps:
             return replace(approved, approval_digest=digest, approval=self._approvals[digest])
         if result.pull_request.has_missing_runs or result.is_interrupted:
             return result  # The reviewer has not seen everything that the digest would approve.
-        return replace(result, approval_digest=self._digests[_Scope.EVERYTHING], expired_approvals=self._list_expired())
-
-    def _list_expired(self) -> tuple[str, ...]:
-        """Return the approvals that the pull request added for this procedure, given that none applies."""
-        merged: Mapping[str, str] = {}
-        if self._base_directory is not None:
-            with suppress(OSError, BadInput):  # The pull request may create or fix the file.
-                merged = parse_approvals((self._base_directory / APPROVALS_FILE).read_bytes())
-        added = (digest for digest in self._approvals if digest not in merged)
-        return tuple(self._approvals[digest] for digest in added if digest.startswith(self._prefix))
-
-    def _find_digest(self, required: _Scope) -> str:
-        sufficient = (digest for scope, digest in self._digests.items() if scope >= required)
-        return next((digest for digest in sufficient if digest in self._approvals), "")
+        return replace(result, approval_digest=self._digest)
 
 
-def _find_required_scope(approved: GateResult) -> _Scope:
-    if approved.approved_gaps:
-        return _Scope.EVERYTHING
-    if not approved.approved_failures:
-        return _Scope.DIFFERENCES
-    # A stall fails only a run without a fault, whatever its stage.
-    stages = {
-        stage
-        for failure in approved.approved_failures
-        if failure.shortest_run.problems[0].symptom != WRITE_STALL
-        for stage in failure.stages
-    }
-    return _Scope.FAULT_FREE_FAILURES if stages.issubset(FAULT_FREE_STAGES) else _Scope.ALL_FAILURES
+def add_expired_approvals(results: Sequence[GateResult], pull_request: PullRequest) -> list[GateResult]:
+    """Return ``results``, and add the lines that a new digest replaces to each result that still needs an approval.
+
+    A digest from before 0.9.0 does not identify its procedure. It is reported for every such result.
+    """
+    ignored = {*_read_merged_approvals(pull_request), *(result.approval_digest for result in results)}
+    prefixes = {_hash_name(result.subject) for result in results}
+    completed = []
+    for result in results:
+        if result.approval or not result.approval_digest or result.pull_request is None:
+            completed.append(result)
+            continue
+        other_prefixes = prefixes - {result.approval_digest[:_NAME_DIGITS]}
+        expired = tuple(
+            approval
+            for digest, approval in pull_request.approvals.items()
+            if digest not in ignored and digest[:_NAME_DIGITS] not in other_prefixes
+        )
+        completed.append(replace(result, expired_approvals=expired))
+    return completed
+
+
+def _read_merged_approvals(pull_request: PullRequest) -> Mapping[str, str]:
+    if pull_request.base_directory is not None:
+        with suppress(OSError, BadInput):  # The pull request may create or fix the file.
+            return parse_approvals((pull_request.base_directory / APPROVALS_FILE).read_bytes())
+    return {}
 
 
 def _accept_differences(result: GateResult) -> GateResult:
@@ -168,6 +150,34 @@ def _accept_failures(result: GateResult) -> GateResult:
 
 def _hash(data: object) -> str:
     return hashlib.sha256(json.dumps(data).encode()).hexdigest()[:16]
+
+
+def _hash_name(subject: Subject) -> str:
+    """Return the start of a digest. It survives an edit, so it shows the procedure of an expired approval."""
+    name = os.path.relpath(subject.file) if subject.file else subject.label
+    return _hash([name, subject.verb])[:_NAME_DIGITS]
+
+
+def _hash_pull_request(subject: Subject, baseline: Subject | None, settings: GateSettings) -> str:
+    versions = [version and _describe_with_files(version, settings.all_profiles) for version in (baseline, subject)]
+    # A change of the cluster leaves both versions the same, but can cause other failures.
+    spec = subject.base
+    releases = [(profile.kubernetes, profile.kube_ovn, profile.ovs) for profile in settings.profiles]
+    cluster = [
+        releases,
+        subject.member_counts,
+        subject.new_nodes,
+        spec.members,
+        spec.addresses(),
+        spec.begin,
+        spec.down,
+    ]
+    return _hash_name(subject) + _hash([*versions, cluster, _DIGEST_VERSION])[_NAME_DIGITS:]
+
+
+def _hash_comparison(subject: Subject, baseline: Subject, profiles: Sequence[Versions]) -> str:
+    """Return the digest that 0.9.0 printed for ``--against``. Its reviewer saw no failures, only the differences."""
+    return _hash([_describe_version(version, profiles) for version in (baseline, subject)])
 
 
 def _describe_with_files(subject: Subject, profiles: Sequence[Versions]) -> list[object]:

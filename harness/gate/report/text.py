@@ -59,7 +59,7 @@ from harness.util.quoting import clean
 MAX_SHOWN_FAILURES = MAX_DETAILED_FAILURES
 """The number of failures shown in full. The others are only counted."""
 _MAX_BRIEF_FINDINGS = 3
-_EXPIRY_REASON = "the procedure, its base or its settings have changed since this approval"
+_EXPIRY_REASON = "it matches no gated procedure with its current files, base and settings"
 
 
 def format_gate_report(results: Sequence[GateResult], *, details: bool = True) -> list[str]:
