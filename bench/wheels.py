@@ -122,8 +122,7 @@ def main() -> None:
         install(settings.pure, directories[0])
         install(settings.compiled, directories[1])
         runs = settings.runs or count_first_round(directories[0])
-        coverage = [] if settings.runs else ["--at-least", "first-round"]
-        pure, compiled = measure(directories, ["--runs", str(runs), *coverage])
+        pure, compiled = measure(directories, ["--runs", str(runs)])
     if problem := find_problem(pure, compiled, runs):
         sys.exit(problem)
     print(f"{runs:,} runs with identical verdicts and digests (Python {platform.python_version()})")

@@ -219,8 +219,8 @@ rehearse_and_check() { # rehearse_and_check VERB ARGUMENT...
     stage "sample rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --faults "$REHEARSAL_FAULTS" --report "$report"
     return
   fi
-  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --at-least all --report "$report" || return 0
-  stage "receipt of $1" .venv/bin/ovnswap check "$@" --require-rehearsal "$report/receipt.json" --at-least all
+  prepare "rehearsal of $1" .venv/bin/ovnswap rehearse "$@" --depth full --report "$report" || return 0
+  stage "receipt of $1" .venv/bin/ovnswap check "$@" --require-rehearsal "$report/receipt.json" --depth full
 }
 
 # The gate uses every core and has a timeout, so these tests run one at a time.

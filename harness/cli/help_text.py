@@ -45,7 +45,7 @@ SHORT_HELP_OPTIONS = {
     "status": "--output --verbose --watch",
     "plan": "--file --verbose --commands",
     "check": "--require-rehearsal",
-    "rehearse": "--time-budget --no-faults --at --report --verbose",
+    "rehearse": "--depth --no-faults --at --report --verbose",
     "apply": "--step --until --report --yes",
     "guide": "--report",
     "resume": "--reconcile --step --until --yes",

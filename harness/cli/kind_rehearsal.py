@@ -38,6 +38,7 @@ from harness.rehearsal.comparison import (
     simulate_steps,
 )
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import NODE_ROLES, NamedFault, get_fault
 from harness.rehearsal.faults.initial import INITIAL_FAULTS, OLD_FILES
 from harness.rehearsal.verdict import Verdict
@@ -109,7 +110,7 @@ def _validate_options(options: RehearseOptions) -> None:
         "--report": options.report,
         "--jobs": options.jobs,
         "--time-budget": options.time_budget,
-        "--at-least": options.at_least,
+        "--depth": options.depth is not Depth.FULL,
         "--replay-schedule": options.replay_schedule,
         "--pairs": options.pairs,
     }

@@ -9,7 +9,6 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from harness.cli.options.budget import apply_min_coverage
 from harness.cli.options.values import OptionGroup
 from harness.cli.output import (
     PROGRESS_INTERVAL,
@@ -37,6 +36,7 @@ from harness.rehearsal.campaign import (
     check_targets,
 )
 from harness.rehearsal.case import Case
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data
@@ -48,9 +48,6 @@ from harness.report.rehearsal.text import describe_fault_plans, estimate_lines, 
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
-
-CHART_BUDGET_FRACTION = 0.97
-"""The fraction of the time budget after which no more charts are generated for the report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +62,7 @@ class RehearseOptions(OptionGroup):
     fault_arguments: tuple[str, ...]
     jobs: int | None
     time_budget: str | None
-    at_least: str | None
+    depth: Depth
     runs: int | None
     faults: str | None
     partial_heal: bool
@@ -88,12 +85,12 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     Invalid options raise :class:`BadInput` before the first run. If a signal or the time budget stops the rehearsal
     early, the result covers the completed runs.
     """
-    if request.backend != "sim" and not (request.runs or request.budget):
-        todo = "limit it with --runs N or --time-budget 10m, select one fault with --at, or use --backend sim"
+    if request.backend != "sim" and request.depth is Depth.FULL and not (request.runs or request.budget):
+        todo = "limit it with --depth quick or --runs N, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
     digest = campaign.check_plan(request)
     make_directory(options.report, ("report.txt", "report.html", "receipt.json"))
-    watcher = _TerminalListener(request.deadline(campaign.RUNS_END_FRACTION))
+    watcher = _TerminalListener(request.deadline)
     cases = campaign.prepare_cases(request, watcher)
     print_message(
         f"on: {request.lab_description}; {describe_fault_plans(cases.total, request.pairs, request.schedules)} "
@@ -107,8 +104,8 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
             for line in estimate_lines(replace(request, pool=pool), cases):
                 print_message(line)
             rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
-        stop.set_deadline(request.deadline(CHART_BUDGET_FRACTION))
-        code = ExitCode.INTERRUPTED if stop.signal_received else _select_exit_code(rehearsal, options.at_least)
+        stop.set_deadline(request.deadline)
+        code = ExitCode.INTERRUPTED if stop.signal_received else _select_exit_code(rehearsal)
         if options.form == "json":
             write_with_fallback(json_data.dump(rehearsal_data(rehearsal)), options.path)
         else:
@@ -125,17 +122,19 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
     return code
 
 
-def _select_exit_code(rehearsal: Rehearsal, min_coverage: str | None) -> ExitCode:
+def _select_exit_code(rehearsal: Rehearsal) -> ExitCode:
     if rehearsal.verdict == receipt.FAILED:
         return ExitCode.FAILED
-    if not rehearsal.tally.effective_runs:
+    if rehearsal.is_cut_short or not rehearsal.tally.effective_runs:
         return ExitCode.INCONCLUSIVE
-    return apply_min_coverage(ExitCode.OK, rehearsal.coverage_level, min_coverage, is_cut_short=rehearsal.is_cut_short)
+    return ExitCode.OK
 
 
-def report_receipt(loaded: receipt.Receipt, min_coverage: str | None) -> ExitCode:
+def report_receipt(loaded: receipt.Receipt, min_depth: Depth) -> ExitCode:
     """Implement ``--check``: print whether a receipt is sufficient, and return the exit code."""
-    if reason := loaded.insufficiency_reason(min_coverage):
+    if min_depth is Depth.QUICK:
+        raise BadInput("a receipt must cover at least the first round", todo="use --depth standard or --depth full")
+    if reason := loaded.insufficiency_reason(min_depth):
         result = receipt.FAILED if loaded.verdict == receipt.FAILED else "rejected"
         write(f"{result}: {receipt.describe_coverage(loaded)}", None)
         print_message(f"ovnswap: the receipt is not sufficient: {reason} -> {rehearsal_advice(loaded)}")

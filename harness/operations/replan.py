@@ -17,6 +17,7 @@ from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning.saved_plans import reuse_saved_plan
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.rehearsal import receipt
+from harness.rehearsal.depth import Depth
 from harness.runner import Pace
 from harness.runner.runner import procedure_option
 from harness.util.files import MIB, read_bounded
@@ -96,11 +97,11 @@ def read_receipt_file(path: Path) -> str:
 
 
 def require_rehearsal(
-    plan: Plan, path: Path, min_coverage: str | None = None, *, read: Callable[[Path], str]
+    plan: Plan, path: Path, min_depth: Depth = Depth.FULL, *, read: Callable[[Path], str]
 ) -> receipt.Receipt:
     """Load the result file (receipt) of ``ovnswap rehearse`` from ``path``, and check that ``plan`` passed.
 
-    ``min_coverage`` is the value of ``--at-least``.
+    ``min_depth`` is the least depth that the rehearsal must cover.
 
     Raises :class:`BadInput` if the receipt is for another plan, and :class:`Refused` if the rehearsal did not pass or
     covered too little.
@@ -108,7 +109,7 @@ def require_rehearsal(
     with parsing_file(str(path)):
         loaded = receipt.load(read(path), str(path))
         receipt.check_matches_plan(loaded, plan)
-    if why := loaded.insufficiency_reason(min_coverage):
+    if why := loaded.insufficiency_reason(min_depth):
         raise Refused(
             f"the receipt is rejected: it covers {receipt.describe_coverage(loaded)}",
             why=why,
@@ -119,7 +120,7 @@ def require_rehearsal(
 
 def rehearsal_advice(rehearsal_receipt: receipt.Receipt) -> str:
     """Return advice on how to repeat a rehearsal that was insufficient, naming the limiting options to omit."""
-    limits = ["--time-budget", "--runs"] if rehearsal_receipt.incomplete_reason else []
+    limits = ["--depth", "--runs", "--time-budget"] if rehearsal_receipt.incomplete_reason else []
     if not set(rehearsal_receipt.default_faults) <= set(rehearsal_receipt.faults):
         limits.append("--faults")
     if rehearsal_receipt.fields.get("faultPlans") == "covering pairs":

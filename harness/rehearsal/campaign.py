@@ -13,6 +13,7 @@ from concurrent.futures import Executor
 from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from itertools import chain, islice, takewhile
+from math import inf
 
 from harness import executors
 from harness.cluster import ClusterView
@@ -26,6 +27,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import determinism, receipt, single_run, worker_pool
 from harness.rehearsal.case import Case, Position
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.determinism import Confirmations, DeterminismCheck
 from harness.rehearsal.estimate import Estimate, estimate_real, estimate_simulated
 from harness.rehearsal.exposure import Exposure, measure_exposure
@@ -48,31 +50,17 @@ MAX_TRACED_FAILURES = 5
 """The maximum number of distinct failures that are reduced to a minimal case and reported with a full event log."""
 MAX_SHRINK_RUNS = 40
 """The maximum number of runs spent on reducing one failure to a minimal case."""
-RERUN_SHARE = 0.15
-"""The time for repeating runs to check determinism, as a fraction of the time that the main runs took.
-
-This applies only if the user has set no time budget.
-"""
-MIN_RERUN_SECONDS, MAX_RERUN_SECONDS = 10.0, 20.0
-"""The minimum and maximum seconds allowed for the determinism check if there is no time budget."""
 SHRINK_SECONDS = 30.0
-"""The seconds allowed for reducing failures to minimal cases if there is no time budget."""
+"""The seconds allowed for reducing failures to minimal cases, which cannot change the verdict."""
+QUICK_RUNS = 50
+"""The number of runs at the depth ``quick``. The first round varies both the step and the fault type in each run."""
 MAX_CONTROL_RUNS = 300
 """The limit on control runs, which test whether a failed run's fault also breaks an idle cluster.
 
 Once the limit is reached, further failures count against the procedure without that test.
 """
-RUNS_END_FRACTION, RERUNS_END_FRACTION, SHRINKING_END_FRACTION = 0.8, 0.9, 0.94
-"""The fractions of the time budget at which the main runs, the determinism check and shrinking end.
-
-The remaining time is reserved for the report.
-"""
 MIN_CONTROL_SECONDS = 2.0
-"""The minimum seconds allowed after the main runs for the control runs that are still outstanding.
-
-A control run tests whether a failed run's fault also breaks an idle cluster. With a time budget, these runs may
-continue until :data:`SHRINKING_END_FRACTION`, even if that leaves no time for the determinism check or shrinking.
-"""
+"""The seconds allowed after a timeout for the control runs that are still outstanding."""
 MAX_TIMED_RUNS = 3
 """The maximum number of runs that are timed to estimate the duration of a rehearsal."""
 RUNS_PER_TIMED_RUN = 100
@@ -140,7 +128,7 @@ class Rehearsal:
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
         idle_stall: The stall that the fault with the worst stall causes on an idle cluster, if it was measured.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
-        is_cut_short: Whether less was tested than the user selected, for example because the time budget ran out.
+        is_cut_short: Whether less was tested than the user selected, for example after a timeout.
         is_interrupted: Whether the user stopped the rehearsal.
     """
 
@@ -216,7 +204,8 @@ class RehearsalRequest:
         replay_arguments: The arguments for printing commands that replay a run.
         has_explicit_faults: Whether the user selected ``faults`` by name.
         plan: A saved plan. The plan that is built for the test cluster must match it.
-        budget: The time budget in seconds.
+        depth: The list of cases to run. ``runs`` limits it further.
+        budget: The timeout in seconds.
         schedules: How many random variations of delays and event order to try for each set of faults.
         pairs: One of :data:`harness.rehearsal.search.fault_plans.PAIR_STRATEGIES`, or "" for single faults.
         pool: A ``concurrent.futures`` executor, such as Dask's, that runs the cases instead of local worker processes.
@@ -230,6 +219,7 @@ class RehearsalRequest:
     faults: tuple[NamedFault, ...]
     has_explicit_faults: bool
     plan: Plan | None = None
+    depth: Depth = Depth.FULL
     runs: int | None = None
     budget: float | None = None
     jobs: int | None = None
@@ -240,9 +230,18 @@ class RehearsalRequest:
     pool: Executor | None = None
     omission: str = ""
 
-    def deadline(self, share: float) -> float | None:
-        """Return the monotonic time at which fraction ``share`` of the budget is spent, or None without a budget."""
-        return None if self.budget is None else self.started_at + self.budget * share
+    def __post_init__(self) -> None:
+        if self.depth is not Depth.FULL and (self.pairs or self.schedules > 1):
+            raise BadInput(
+                f"--pairs and --schedules cannot be combined with --depth {self.depth}",
+                why="that depth has one fault and one schedule for each step",
+                todo="use --runs N to limit them",
+            )
+
+    @property
+    def deadline(self) -> float | None:
+        """Return the monotonic time at which the rehearsal times out, or None without a time budget."""
+        return None if self.budget is None else self.started_at + self.budget
 
     @property
     def workers(self) -> int:
@@ -263,6 +262,7 @@ class RehearsalCases:
         fault_free_stall: The longest write stall of that run, in seconds.
         command_step_count: The number of ``RunCommand`` steps, whose programs a lab does not execute.
         step_titles: The titles of the steps at which a fault can be injected, by step number.
+        has_fault_free_case: Whether a run without faults precedes the first round.
     """
 
     cases: Iterable[Case]
@@ -277,6 +277,7 @@ class RehearsalCases:
     fault_free_stall: float = 0.0
     command_step_count: int = 0
     step_titles: Mapping[int, str] = field(default_factory=dict)
+    has_fault_free_case: bool = False
 
     @classmethod
     def build(cls, request: RehearsalRequest, injection_points: Sequence[InjectionPoint]) -> RehearsalCases:
@@ -304,9 +305,17 @@ class RehearsalCases:
         cases = [*from_start, *fault_plans.order_in_rounds([*fault_plans.with_schedules(selected, sources)], changing)]
         return cls(cases, len(cases), matrix, len(injection_points), names, changing, step_titles=titles)
 
-    def limit(self, runs: int | None) -> RehearsalCases:
-        """Return a copy that is limited to the first ``runs`` cases. None means no limit."""
-        return replace(self, cases=islice(self.cases, runs), total=min(runs or self.total, self.total))
+    def count_runs(self, depth: Depth) -> int:
+        """Return the length of the list for ``depth``. Each list is a prefix of ``cases``."""
+        if depth is Depth.FULL:
+            return self.total
+        first_round = self.fault_step_combinations + int(self.has_fault_free_case)
+        return first_round if depth is Depth.STANDARD else min(first_round, QUICK_RUNS)
+
+    def select(self, request: RehearsalRequest) -> RehearsalCases:
+        """Return a copy with only the cases that the depth and the run limit of ``request`` select."""
+        count = min(self.count_runs(request.depth), request.runs or self.total)
+        return replace(self, cases=islice(self.cases, count), total=count)
 
 
 def _select_misconfigurations(request: RehearsalRequest) -> tuple[NamedFault, ...]:
@@ -330,6 +339,7 @@ def rehearse(
     plan: Plan,
     *,
     cluster: ClusterSpec | None = None,
+    depth: Depth | str = Depth.FULL,
     faults: Sequence[str] = (),
     runs: int | None = None,
     seconds: float | None = None,
@@ -348,9 +358,10 @@ def rehearse(
 
     Args:
         cluster: The lab to run on. It must match the plan.
+        depth: ``full`` for every case, ``standard`` for the first round, or ``quick`` for the start of that round.
         faults: The names of the faults to inject (default: all).
         runs: The maximum number of runs. The earliest runs are spread across the whole procedure.
-        seconds: The time budget.
+        seconds: The timeout. The result then covers the completed runs.
         jobs: The number of worker processes (default: one per CPU).
         executor: A ``concurrent.futures`` executor to use instead of local worker processes.
         watch: A callback that is invoked after each run.
@@ -372,6 +383,8 @@ def rehearse(
             )
     if pairs not in ("", *fault_plans.PAIR_STRATEGIES):
         raise BadInput(f"pairs={pairs!r} is invalid", todo=f"choose from {fault_plans.PAIR_STRATEGIES}")
+    if depth not in tuple(Depth):
+        raise BadInput(f"depth={depth!r} is invalid", todo=f"choose from {', '.join(Depth)}")
     plan_request = request_for_plan(plan)
     request = RehearsalRequest(
         case=Case(plan_request, cluster or ClusterSpec(), seed=seed, max_stall=max_stall),
@@ -381,6 +394,7 @@ def rehearse(
         faults=tuple(catalogue.get_fault(name) for name in faults or catalogue.FAULTS),
         has_explicit_faults=bool(faults),
         plan=plan,
+        depth=Depth(depth),
         runs=runs,
         budget=seconds,
         jobs=jobs,
@@ -497,7 +511,9 @@ def prepare_cases(request: RehearsalRequest, listener: ProgressListener) -> Rehe
         command_step_count=len({point.step for point in points if point.is_before_command}),
     )
     if fault_free.has_failed:  # No stall limit applies to the runs with faults, so they might all pass.
-        cases = replace(cases, cases=chain([request.case], cases.cases), total=cases.total + 1)
+        cases = replace(
+            cases, cases=chain([request.case], cases.cases), total=cases.total + 1, has_fault_free_case=True
+        )
     if request.backend != "sim":
         translated = translate_to_backend(request.case, request.backend).request
         cases = replace(cases, cases=(replace(case, request=translated) for case in cases.cases))
@@ -511,25 +527,25 @@ def run_rehearsal(
 ) -> Rehearsal:
     """Run the cases, repeat a sample to check determinism, and shrink the failures. ``stop`` can end any stage."""
     tally, sample, start = RehearsalTally(), determinism.RerunSample(), time.monotonic()
-    stop.set_deadline(request.deadline(RUNS_END_FRACTION))
-    classifier = _Classifier(request.backend, stop)
-    stopped, reports_interrupt = _run_cases(
-        request, cases.limit(request.runs), tally, sample, classifier, stop, listener
-    )
+    stop.set_deadline(request.deadline)
+    classifier, selected = _Classifier(request.backend, stop), cases.select(request)
+    stopped, reports_interrupt = _run_cases(request, selected, tally, sample, classifier, stop, listener)
     stopped = stopped or request.omission
-    is_cut_short = bool(stopped)
-    if not stopped and request.runs and request.runs < cases.total:
-        stopped = f"--runs {request.runs}"
-    idle_stall = _compare_with_idle_cluster(request, tally)
+    stop.set_deadline(request.deadline)
     repeated = DeterminismCheck()
     if request.backend == "sim" and not stop.signal_received:
-        stop.set_deadline(request.deadline(RERUNS_END_FRACTION))
-        repeated = _check_determinism(request, sample, time.monotonic() - start, stop, listener)
-        stop.set_deadline(request.deadline(SHRINKING_END_FRACTION) or time.monotonic() + SHRINK_SECONDS)
+        repeated = _check_determinism(request, sample, stop, listener)
+        if not stopped and repeated.repeated_runs < repeated.selected_runs and stop():
+            stopped = f"{_describe_timeout(request)} during the determinism check"
+        stop.set_deadline(min(request.deadline or inf, time.monotonic() + SHRINK_SECONDS))
         with suppress(Halted), allow_interruption():  # If time runs out, the remaining failures are not shrunk.
             for failure in takewhile(lambda _: not stop(), tally.failures[:MAX_TRACED_FAILURES]):
                 _shrink_failure(failure, classifier.controls, stop)
                 failure.ovs_bug = explain_ovs_bug(failure.shortest_run)
+    is_cut_short = bool(stopped)
+    if not stopped and selected.total < cases.total:
+        stopped = f"--runs {request.runs}" if selected.total == request.runs else f"--depth {request.depth}"
+    idle_stall = _compare_with_idle_cluster(request, tally)
     return Rehearsal(
         case=request.case,
         digest=digest,
@@ -558,12 +574,16 @@ def run_rehearsal(
     )
 
 
+def _describe_timeout(request: RehearsalRequest) -> str:
+    return f"the time budget of {request.budget:g} s ran out"
+
+
 def _compare_with_idle_cluster(request: RehearsalRequest, tally: RehearsalTally) -> Stall | None:
     """Return the stall that the fault with the worst stall causes on an idle cluster, or None if it is unknown.
 
     This takes one short run per member. It also runs after Ctrl-C, which is a normal way to end a rehearsal.
     """
-    worst, deadline = tally.worst_stalls.with_fault, request.deadline(1.0)
+    worst, deadline = tally.worst_stalls.with_fault, request.deadline
     if worst is None:
         return None
     return measure_idle_stall(worst.case, is_stopped=lambda: deadline is not None and time.monotonic() >= deadline)
@@ -586,7 +606,7 @@ def _estimate(request: RehearsalRequest, cases: RehearsalCases, survey_seconds: 
     """
     if request.backend != "sim":
         return estimate_real(list(islice(cases.cases, 1)), request.workers)
-    timed = min(MAX_TIMED_RUNS, cases.limit(request.runs).total // RUNS_PER_TIMED_RUN)
+    timed = min(MAX_TIMED_RUNS, cases.select(request).total // RUNS_PER_TIMED_RUN)
     estimate = estimate_simulated(list(islice(cases.cases, timed)), request.workers)
     return estimate if timed else replace(estimate, seconds_per_run=survey_seconds)
 
@@ -597,8 +617,8 @@ def _check_limit(request: RehearsalRequest, cases: RehearsalCases) -> None:
     if request.budget is None and request.runs is None and seconds > MAX_ALL_PAIRS_SECONDS:
         why = f"{cases.estimate.seconds_per_run:.1f} s per run, {cases.estimate.parallel} in parallel"
         todo = (
-            "run a sample with --time-budget 10m or --runs N, or a covering array with --pairs covering "
-            "(in Python: seconds=600, runs=N, pairs='covering')"
+            "run a sample with --runs N, or a covering array with --pairs covering "
+            "(in Python: runs=N, pairs='covering')"
         )
         raise BadInput(
             f"running all {cases.total} fault pairs would take about {format_rough_duration(seconds)}",
@@ -670,26 +690,30 @@ def _run_cases(
         except WorkerKilled as error:
             killed = str(error)
         is_budget_spent = request.budget is not None and stop()
-        stop.set_deadline(max(request.deadline(SHRINKING_END_FRACTION) or 0.0, time.monotonic() + MIN_CONTROL_SECONDS))
+        stop.set_deadline(max(request.deadline or 0.0, time.monotonic() + MIN_CONTROL_SECONDS))
         uncompared = 0
         for summary in late:
             evaluated = classifier.classify(summary)
+            if evaluated is None and is_budget_spent and not stop.signal_received:
+                continue  # The control run might exempt this failure, and a timeout must not decide the verdict.
             uncompared += evaluated is None
             count(summary, evaluated or classifier.confirm(summary))
     reasons = []
     is_interrupted = stop.signal_received and tally.runs < cases.total
     if tally.runs < cases.total:
-        remaining = f"{cases.total - tally.runs} of {cases.total} runs"
-        if is_interrupted or killed or is_budget_spent:
-            reasons.append(
-                INTERRUPTED if is_interrupted else killed or f"the time budget of {request.budget:g} s ran out"
-            )
-            reasons += [f"some runs were also lost ({lost[0]})"] if lost else []
-        else:
-            reasons.append(f"{remaining} were lost ({lost[0] if lost else 'their worker processes exited'})")
+        timeout = _describe_timeout(request) if is_budget_spent else ""
+        cause = INTERRUPTED if is_interrupted else killed or timeout
+        reasons.append(_explain_missing_runs(cause, lost, missing=cases.total - tally.runs, total=cases.total))
     if uncompared:
         reasons.append(f"failures that count against the procedure because no control run was possible: {uncompared}")
     return "; ".join(reasons), is_interrupted
+
+
+def _explain_missing_runs(cause: str, lost: Sequence[str], *, missing: int, total: int) -> str:
+    """Return why runs have no result. ``cause`` has stopped the rehearsal, and ``lost`` has the errors of workers."""
+    if not cause:
+        return f"{missing} of {total} runs were lost ({lost[0] if lost else 'their worker processes exited'})"
+    return f"{cause}; some runs were also lost ({lost[0]})" if lost else cause
 
 
 class _Classifier:
@@ -727,22 +751,12 @@ class _Classifier:
 
 
 def _check_determinism(
-    request: RehearsalRequest,
-    sample: determinism.RerunSample,
-    elapsed: float,
-    stop: StopFlag,
-    listener: ProgressListener,
+    request: RehearsalRequest, sample: determinism.RerunSample, stop: StopFlag, listener: ProgressListener
 ) -> DeterminismCheck:
-    """Repeat a sample of the runs in new processes, within the time allowed for the determinism check."""
+    """Repeat a sample of the runs in new processes."""
     selected = sample.selected_cases()
-    if not selected:
-        return DeterminismCheck()
-    deadline = request.deadline(RERUNS_END_FRACTION)
-    seconds = min(max(elapsed * RERUN_SHARE, MIN_RERUN_SECONDS), MAX_RERUN_SECONDS)
-    if deadline is not None:
-        seconds = max(deadline - time.monotonic(), 0.0)
-    listener.say(
-        f"checking determinism: repeating {len(selected)} of the runs in new processes (up to {seconds:.1f} s)"
-    )
-    run, differing = determinism.rerun(selected, seconds=seconds, jobs=request.workers, is_stopped=stop)
-    return DeterminismCheck(sample.chosen, run, differing)
+    if not selected or stop():
+        return DeterminismCheck(len(selected))
+    listener.say(f"checking determinism: repeating {len(selected)} of the runs in new processes")
+    run, differing = determinism.rerun(selected, jobs=request.workers, is_stopped=stop)
+    return DeterminismCheck(len(selected), run, differing)

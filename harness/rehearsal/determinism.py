@@ -1,4 +1,4 @@
-"""Check that rehearsals are deterministic by repeating every failure and a sample of passes in new processes.
+"""Check that rehearsals are deterministic by repeating failures and a sample of passes in new processes.
 
 Each new process has a different hash seed, and so a different set iteration order, unless PYTHONHASHSEED is set.
 
@@ -8,7 +8,6 @@ Each failure that a rehearsal reports is also confirmed in a fresh run, as its r
 from __future__ import annotations
 
 import hashlib
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -22,9 +21,8 @@ from harness.rehearsal.worker_pool import StopPredicate, WorkerKilled
 
 PASSED_RUN_SAMPLE = 100
 """The sampling interval for passing runs: about one in this many is repeated."""
-MAX_SAMPLE = 5000
-"""The number of runs that are kept as candidates for repetition. This limits memory, and is more than time allows."""
-FOREVER = 1e9
+MAX_RERUNS = 60
+"""The maximum number of runs that are repeated. A full rehearsal without failures selects about as many."""
 
 CaseDigest = tuple[Case, str]
 """A case and the digest of its run, which is a hash of the run's random choices, events and client writes."""
@@ -59,27 +57,21 @@ class DeterminismCheck:
 class RerunSample:
     """The runs that the determinism check will repeat.
 
-    ``chosen`` is their count. :meth:`selected_cases` returns them in a fixed pseudorandom order, so the check can stop
-    early and still have an unbiased sample.
+    :meth:`selected_cases` returns them in a fixed pseudorandom order, so that any prefix is an unbiased sample.
     """
 
     def __init__(self) -> None:
-        self.chosen = 0
         self._candidates: list[tuple[bytes, CaseDigest]] = []
 
     def consider_run(self, summary: RunSummary) -> None:
         if not should_repeat(summary):
             return
-        self.chosen += 1
         self._candidates.append((_sort_key(summary.case), (summary.case, summary.digest)))
-        if len(self._candidates) > 2 * MAX_SAMPLE:
-            self._candidates = self._sorted()[:MAX_SAMPLE]
+        self._candidates.sort(key=lambda candidate: candidate[0])
+        del self._candidates[MAX_RERUNS:]
 
     def selected_cases(self) -> list[CaseDigest]:
-        return [entry for _, entry in self._sorted()]
-
-    def _sorted(self) -> list[tuple[bytes, CaseDigest]]:
-        return sorted(self._candidates, key=lambda candidate: candidate[0])
+        return [entry for _, entry in self._candidates]
 
 
 def _sort_key(case: Case) -> bytes:
@@ -87,30 +79,24 @@ def _sort_key(case: Case) -> bytes:
 
 
 def should_repeat(summary: RunSummary) -> bool:
-    """Return whether to repeat this run. All failures are repeated; passes are sampled by a hash of the case."""
+    """Return whether this run is a candidate for repetition. All failures are, and passes are sampled by a hash."""
     return summary.has_failed or int.from_bytes(_sort_key(summary.case)[-4:], "big") % PASSED_RUN_SAMPLE == 0
 
 
 def rerun(
     finished_runs: Sequence[CaseDigest],
     *,
-    seconds: float = FOREVER,
     jobs: int = 1,
     is_stopped: StopPredicate = worker_pool.never,
 ) -> tuple[int, tuple[NondeterministicRun, ...]]:
     """Repeat ``finished_runs`` in ``jobs`` new processes. Return how many were repeated, and those that differed.
 
-    Stop when ``is_stopped`` returns true, when a worker is killed, or after about ``seconds``. The time limit applies
-    only after the first run has finished.
+    Stop when ``is_stopped`` returns true, or when a worker is killed.
     """
-    first_digests, deadline = dict(finished_runs), time.monotonic() + seconds
+    first_digests = dict(finished_runs)
     summaries: list[RunSummary] = []
-
-    def should_stop() -> bool:
-        return is_stopped() or (bool(summaries) and time.monotonic() >= deadline)
-
     with suppress(WorkerKilled):
-        for summary in worker_pool.ordered_map(single_run.run, first_digests, jobs, should_stop, use_processes=True):
+        for summary in worker_pool.ordered_map(single_run.run, first_digests, jobs, is_stopped, use_processes=True):
             summaries.append(summary)
     differing = (result for result in summaries if result.digest != first_digests[result.case])
     return len(summaries), tuple(

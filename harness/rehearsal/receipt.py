@@ -13,6 +13,7 @@ from harness.errors import BadInput
 from harness.migrations import migrate_receipt
 from harness.procedures.plan import Plan
 from harness.rehearsal.case import Case
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.determinism import DeterminismCheck
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.statistics import RehearsalTally
@@ -66,11 +67,11 @@ class Receipt:
         """Return the fault types that the rehearsal did not select."""
         return tuple(name for name in FAULTS if name not in self.faults)
 
-    def insufficiency_reason(self, min_coverage: str | None = None) -> str:
+    def insufficiency_reason(self, min_depth: Depth = Depth.FULL) -> str:
         """Return why this receipt is not sufficient, or "" if it is.
 
-        The rehearsal must have passed with every current fault type. Only the ``min_coverage`` :data:`FIRST_ROUND`
-        accepts less: the first round of all fault types of the receipt's release.
+        The rehearsal must have passed with every current fault type. A lower ``min_depth`` also accepts the first
+        round of all fault types of the receipt's release. Less than the first round is never sufficient.
         """
         if self.verdict == FAILED:
             return "the rehearsal failed"
@@ -78,7 +79,7 @@ class Receipt:
             return "the rehearsal omitted fault types"
         if self.coverage_level == LESS:
             return "the rehearsal did not test each fault type at each step"
-        if min_coverage == FIRST_ROUND:
+        if min_depth is not Depth.FULL:
             return ""
         if self.verdict != PASSED or self.coverage_level != ALL:
             return "the rehearsal is incomplete"

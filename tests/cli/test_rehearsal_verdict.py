@@ -15,6 +15,7 @@ from harness.cli import export_rehearsal
 from harness.rehearsal import campaign, determinism, worker_pool
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import fault_step_combinations
 from harness.util.signals import StopFlag
 from tests.support.cli import ovnswap
 from tests.support.default_faults import use_default_faults
@@ -22,7 +23,7 @@ from tests.support.default_faults import use_default_faults
 pytestmark = pytest.mark.slow
 
 REMOVE = ("remove", "kube-ovn-control-plane2", "--kubernetes", "1.36", "--kube-ovn", "v1.16.2")
-FIRST_ROUND = ("--at-least", "first-round")
+STANDARD = ("--depth", "standard")
 BUDGET = ("--time-budget", "1h")
 FIRST_ROUND_RUNS = 70
 """More runs than the first round of the two fault types has, but fewer than the whole rehearsal."""
@@ -33,9 +34,11 @@ class FakeWorkers:
 
     def __init__(self) -> None:
         self.limit: int | None = None
+        self.cases: list[Case] = []
 
     def run(self, cases: Iterable[Case], _jobs: int, _backend: str, stop: StopFlag, *_: object) -> Iterator[RunSummary]:
         for case in islice(cases, self.limit):
+            self.cases.append(case)
             yield RunSummary(case, Verdict.DONE, (), ("done",), (0.0, 0.0), 0.0, 0.0, 0, (), "", 0.0)
         if self.limit is not None:
             stop.set_deadline(0.001)
@@ -70,7 +73,8 @@ def read_verdicts(text: str) -> set[str]:
         pytest.param(("--pairs", "covering"), None, "incomplete", 0, id="selected pairs"),
         pytest.param((*BUDGET, "--runs", "5"), 4, "incomplete", 7, id="budget ends the selected runs"),
         pytest.param(BUDGET, FIRST_ROUND_RUNS, "incomplete", 7, id="budget ends after the first round"),
-        pytest.param((*BUDGET, *FIRST_ROUND), FIRST_ROUND_RUNS, "incomplete", 0, id="first round is accepted"),
+        pytest.param((*BUDGET, *STANDARD), None, "incomplete", 0, id="standard depth"),
+        pytest.param((*BUDGET, *STANDARD), 4, "incomplete", 7, id="budget ends the standard depth"),
         pytest.param((), FIRST_ROUND_RUNS, "incomplete", 7, id="lost runs"),
     ],
 )
@@ -82,8 +86,41 @@ def test_rehearsal_passes_only_if_complete(
     assert (result.exit_code, read_verdicts(result.stdout)) == (code, {verdict}), result.output
     check = ("check", *REMOVE, "--backend", "sim", "--require-rehearsal", "out/receipt.json")
     assert ovnswap(*check).exit_code == (0 if verdict == "passed" else 3)
-    if limit == FIRST_ROUND_RUNS:
-        assert ovnswap(*check, *FIRST_ROUND).exit_code == 0
+    if limit == FIRST_ROUND_RUNS or "standard" in options:
+        assert ovnswap(*check, *STANDARD).exit_code == (3 if limit == 4 else 0)
+
+
+def test_each_depth_runs_prefix_of_next_depth(workers: FakeWorkers, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(campaign, "QUICK_RUNS", 9)
+
+    def list_cases(*options: str) -> list[Case]:
+        workers.cases.clear()
+        assert ovnswap("rehearse", *REMOVE, *options).exit_code == 0
+        return [*workers.cases]
+
+    full, standard = list_cases(), list_cases(*STANDARD, "--runs", "5000")
+    assert len(standard) == len(fault_step_combinations(standard)) == len(fault_step_combinations(full)) < len(full)
+    assert standard == full[: len(standard)]
+    assert list_cases("--depth", "quick", *BUDGET) == standard[:9]
+
+
+def test_timeout_during_determinism_check_does_not_pass(workers: FakeWorkers, monkeypatch: pytest.MonkeyPatch) -> None:
+    def time_out(_request: object, _sample: object, stop: StopFlag, _listener: object) -> determinism.DeterminismCheck:
+        stop.set_deadline(0.001)
+        return determinism.DeterminismCheck(selected_runs=3, repeated_runs=1)
+
+    monkeypatch.setattr(campaign, "_check_determinism", time_out)
+    result = ovnswap("rehearse", *REMOVE, *BUDGET, "-o", "json")
+    assert (result.exit_code, json.loads(result.stdout)["outcome"]) == (7, "incomplete")
+
+
+def test_failure_without_control_run_does_not_count_after_timeout(
+    workers: FakeWorkers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    workers.limit = 3
+    monkeypatch.setattr(campaign._Classifier, "classify", lambda *_: None)
+    result = ovnswap("rehearse", *REMOVE, *BUDGET, "-o", "json")
+    assert (result.exit_code, json.loads(result.stdout)["runs"]) == (7, 0)
 
 
 @pytest.mark.usefixtures("workers")

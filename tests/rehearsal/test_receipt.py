@@ -19,6 +19,7 @@ from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal import receipt
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import FAULTS
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally, fault_step_combinations
@@ -68,7 +69,7 @@ def test_rehearsal_does_not_pass_if_no_fault_had_effect() -> None:
     tally.add(summary(f"3:before:crash@{OLD_NODE}", Verdict.VOID))
     fields = receipt.build_receipt(Case(REQUEST), "d", tally, 1, 1, "", [*FAULTS])
     assert fields["verdict"] == "incomplete"
-    assert receipt.load(json.dumps(fields), "r.json").insufficiency_reason(receipt.FIRST_ROUND)
+    assert receipt.load(json.dumps(fields), "r.json").insufficiency_reason(Depth.STANDARD)
 
 
 @pytest.mark.slow
@@ -197,8 +198,8 @@ def test_receipt_of_format_2_gets_verdict_of_its_evidence(
 ) -> None:
     loaded = load_format_2(**changes)
     assert (loaded.verdict, loaded.fields["outcome"]) == (verdict, verdict)
-    assert (not loaded.insufficiency_reason()) == (not loaded.insufficiency_reason(receipt.ALL)) == is_accepted
-    assert (not loaded.insufficiency_reason(receipt.FIRST_ROUND)) == is_first_round
+    assert (not loaded.insufficiency_reason()) == (not loaded.insufficiency_reason(Depth.FULL)) == is_accepted
+    assert (not loaded.insufficiency_reason(Depth.STANDARD)) == is_first_round
 
 
 def test_passed_receipt_is_rejected_after_new_fault_type(monkeypatch: pytest.MonkeyPatch) -> None:

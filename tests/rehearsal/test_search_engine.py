@@ -48,7 +48,6 @@ def test_rerun_reports_only_runs_with_different_digest() -> None:
     assert determinism.rerun(digests, jobs=2) == (2, ())
     run, differing = determinism.rerun([(digests[0][0], "0"), digests[1]])
     assert (run, [result.case for result in differing]) == (2, [digests[0][0]])
-    assert determinism.rerun(digests, seconds=0.0)[0] >= 1, "at least one case is rerun, even without time"
 
 
 @pytest.mark.slow
@@ -60,7 +59,7 @@ def test_determinism_check_reruns_all_failures_and_some_passes_in_shuffled_order
         verdict = Verdict.STUCK if seed % 100 == 7 else Verdict.DONE
         sample.consider_run(replace(passed, case=replace(REMOVE, seed=seed), verdict=verdict))
     digests = sample.selected_cases()
-    assert 25 <= sample.chosen == len(digests) <= 60
+    assert 25 <= len(digests) <= 60
     assert {seed for seed in range(2000) if seed % 100 == 7} <= {case.seed for case, _ in digests}
     first = [case.seed or 0 for case, _ in digests[: len(digests) // 2]]
     assert min(first) < 500

@@ -120,7 +120,7 @@ def test_first_round_has_gaps_only_if_fault_is_missing_at_step(is_complete: bool
         rehearsal.tally.tried.remove((5, "crash"))
     assert bool(describe_gaps(rehearsal)) != is_complete
     assert rehearsal.verdict == "incomplete"
-    assert "without --runs" in rehearsal_lines(rehearsal, details=False)[-1]
+    assert "--runs" in rehearsal_lines(rehearsal, details=False)[-1]
 
 
 def test_event_log_distinguishes_resumed_writes_from_end_of_run() -> None:

@@ -190,7 +190,7 @@ def test_nightly_requires_complete_rehearsal_and_accepted_receipt_of_each_change
         f'#!/bin/bash\necho "$*" >>log\n[ "$1-$2" != {failing} ]\n', encoding="utf-8"
     )
     assert run(checkout, "ci/check.sh nightly rehearsals")[0] == expected
-    assert all("--at-least all" in line and "--faults" not in line for line in log(checkout))
+    assert all("--depth full" in line and "--faults" not in line for line in log(checkout))
     checks = [line for line in log(checkout) if line.startswith("check ")]
     assert [line.split()[1] for line in checks] == checked
     for verb, line in zip(checked, checks, strict=True):

@@ -45,6 +45,7 @@ from harness.procedures.plan import Plan, Task
 from harness.procedures.planning.validation import SIMULATION
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import receipt
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.durations import estimate_durations
 from harness.report.status_text import format_checklist, go_conditions
 from harness.report.wording import format_lowest_tolerance
@@ -78,10 +79,11 @@ _options = combine_options(
         help="Require this receipt from a complete, passed rehearsal of the same plan.",
     ),
     click.option(
-        "--at-least",
-        type=click.Choice((receipt.FIRST_ROUND, receipt.ALL)),
-        help="With --require-rehearsal: first-round also accepts an incomplete rehearsal that tried each fault type "
-        "at each step. Default: all.",
+        "--depth",
+        type=click.Choice((Depth.STANDARD.value, Depth.FULL.value)),
+        default=Depth.FULL.value,
+        help="With --require-rehearsal: the least depth that the receipt must cover. standard accepts a rehearsal "
+        "that tried each fault type at each step. Default: full.",
     ),
 )
 
@@ -92,7 +94,7 @@ def _check(
     form: str | None,
     path: Path | None,
     rehearsal: Path | None,
-    at_least: str | None,
+    depth: str,
     plan: Plan | None = None,
     **_: object,
 ) -> None:
@@ -136,7 +138,7 @@ def _check(
     )
     rehearsal_summary = "not rehearsed"
     if rehearsal is not None and isinstance(current_plan, Plan):
-        checks += [_check_receipt(current_plan, rehearsal, at_least)]
+        checks += [_check_receipt(current_plan, rehearsal, Depth(depth))]
         rehearsal_summary = f"rehearsed: {checks[-1].seen}"
     can_proceed = all(result.verdict != REFUSED for result in checks)
     digest = f"plan {current_plan.digest}" if isinstance(current_plan, Plan) else "no plan"
@@ -210,9 +212,9 @@ def _check_permissions_and_lock(executor: KubernetesExecutor) -> list[Check]:
     return [Check("PERMISSIONS", OK, "RBAC grants every permission that a run can need"), lock_check]
 
 
-def _check_receipt(plan: Plan, path: Path, min_coverage: str | None) -> Check:
+def _check_receipt(plan: Plan, path: Path, min_depth: Depth) -> Check:
     try:
-        loaded = require_rehearsal(plan, path, min_coverage, read=read_receipt)
+        loaded = require_rehearsal(plan, path, min_depth, read=read_receipt)
     except OvnswapError as error:
         return Check("REHEARSAL", REFUSED, error.seen, error.why, error.todo)
     return Check("REHEARSAL", OK, f"{receipt.summarize(loaded)} ({path})")

@@ -22,7 +22,7 @@ from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
 from harness.cli.interrupts import START_TIME_KEY
-from harness.cli.options.budget import apply_min_coverage, at_least_option, parse_duration
+from harness.cli.options.budget import depth_option, parse_duration
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
@@ -53,6 +53,7 @@ from harness.rehearsal import receipt, single_run
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import FAULTS, NODE_ROLES, SELECTABLE_FAULTS
 from harness.rehearsal.lab_setup import open_lab
@@ -126,10 +127,8 @@ _options = combine_options(
         "NODE is a name or a role, such as nb-leader, old-node or new-node. Repeatable.",
     ),
     click.option("--jobs", type=click.IntRange(1, 256), help="Number of worker processes. Default: one per CPU."),
-    click.option(
-        "--time-budget", metavar="60s", help="Stop after this time (s, m or h). Exit with code 7 if runs remain."
-    ),
-    at_least_option,
+    depth_option(Depth.FULL),
+    click.option("--time-budget", metavar="60s", help="Time out after this time (s, m or h), and exit with code 7."),
     click.option(
         "--runs",
         type=click.IntRange(1),
@@ -210,8 +209,8 @@ _options = combine_options(
     "--check",
     type=FILE,
     metavar="RECEIPT",
-    help="Validate RECEIPT instead of rehearsing. Exit code 1 if it failed or is incomplete, 2 if it is for "
-    "another plan.",
+    help="Validate RECEIPT instead of rehearsing. Exit code 1 if it failed or covers less than --depth, 2 if it is "
+    "for another plan.",
 )
 @stub_option
 @_options
@@ -244,7 +243,7 @@ def saved(
         with parsing_file(str(check)):
             loaded = receipt.load(TextFiles().read(str(check), "--check"), str(check))
             receipt.check_matches_plan(loaded, plan)
-        context.exit(rehearsal_output.report_receipt(loaded, RehearseOptions.from_params(context.params).at_least))
+        context.exit(rehearsal_output.report_receipt(loaded, context.params["depth"]))
     if plan is not None and verb:
         raise BadInput("--verb has no effect with a saved plan", why="the plan has a verb", todo="remove the option")
     if plan is not None and not node:
@@ -334,6 +333,7 @@ def _rehearse(
         faults=tuple(faults),
         has_explicit_faults=bool(options.faults),
         plan=plan,
+        depth=options.depth,
         runs=options.runs,
         budget=budget,
         jobs=options.jobs,
@@ -405,7 +405,18 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
 
 COMMANDLINE = ParameterSource.COMMANDLINE
 STEP_ONLY_PARAMETERS = frozenset(
-    ("faults", "schedules", "pairs", "dask", "replay_schedule", "partial_heal", "report", "check", "keep_cluster")
+    (
+        "depth",
+        "faults",
+        "schedules",
+        "pairs",
+        "dask",
+        "replay_schedule",
+        "partial_heal",
+        "report",
+        "check",
+        "keep_cluster",
+    )
 )
 """The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
@@ -467,9 +478,9 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             if options.form == "json"
             else "\n".join(script_campaign.format_script_results(file, results))
         )
-        code = apply_min_coverage(
-            results.exit_code, results.coverage_level, options.at_least, is_cut_short=results.is_cut_short
-        )
+        code = results.exit_code
+        if code is ExitCode.OK and results.is_cut_short:
+            code = ExitCode.INCONCLUSIVE
     write(_add_releases(text, case.spec.versions, options), options.path)
     if options.is_one_run and code is ExitCode.FAILED:
 
@@ -507,6 +518,8 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
     if options.is_one_run and (options.schedules > 1 or options.pairs):
         todo = "remove --at, --no-faults and --replay-schedule"
         raise BadInput("--schedules and --pairs have no effect on a single run", todo=todo)
+    if options.is_one_run and options.depth is not Depth.FULL:
+        raise BadInput("--depth has no effect on a single run", todo="remove the option")
     if options.is_one_run and options.report is not None:
         todo = "remove --at, --no-faults and --replay-schedule"
         raise BadInput(

@@ -18,6 +18,7 @@ from harness.invariants.base import Damage
 from harness.procedures.steps import Step
 from harness.rehearsal.campaign import MAX_TRACED_FAILURES, Rehearsal, RehearsalCases, RehearsalRequest, ReplayArguments
 from harness.rehearsal.case import Case
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE
 from harness.rehearsal.single_run import RunSummary
@@ -152,26 +153,24 @@ def describe_fault_plans(total: int, pairs: str, schedules: int) -> str:
 
 def estimate_lines(request: RehearsalRequest, cases: RehearsalCases) -> list[str]:
     """Return the number of runs and the expected duration, and how to get a result sooner."""
-    runs, estimate = cases.limit(request.runs).total, cases.estimate
+    runs, estimate = cases.select(request).total, cases.estimate
     basis = f"{estimate.seconds_per_run:.1f} s per run, {estimate.parallel} in parallel"
     basis += ", compiled simulator" if compiled.is_loaded("harness.rehearsal.single_run") else ""
     basis += ", on this machine instead of the Dask workers" if request.pool is not None else ""
     subject = "1 run takes" if runs == 1 else f"{runs:,} runs take"
     lines = [f"expected: {subject} about {format_rough_duration(max(estimate.seconds(runs), 1))} ({basis})"]
+    first_round = cases.count_runs(Depth.STANDARD)
+    if first_round < runs and not request.pairs and request.schedules == 1:
+        duration = format_rough_duration(estimate.seconds(first_round))
+        lines.append(f"faster: --depth standard stops after the first round ({first_round:,} runs, about {duration})")
     if request.budget is not None:
-        return [*lines, f"limit: --time-budget stops the rehearsal after {format_rough_duration(request.budget)}"]
-    if cases.fault_step_combinations < runs and not request.pairs:
-        first = (
-            f"the first round ({cases.fault_step_combinations:,} runs) takes about "
-            f"{format_rough_duration(estimate.seconds(cases.fault_step_combinations))}"
-        )
-        lines.append(f"faster: {first}; use --runs {cases.fault_step_combinations} to stop there, or set --time-budget")
+        lines.append(f"limit: --time-budget stops the rehearsal after {format_rough_duration(request.budget)}")
     return lines
 
 
 def _suggest_complete_rehearsal(rehearsal: Rehearsal) -> str:
     """Return the user's command without the options that limit the rehearsal."""
-    limits = ["--runs", "--time-budget", "--faults", *(["--pairs"] if rehearsal.pairs else [])]
+    limits = ["--depth", "--runs", "--time-budget", "--faults", *(["--pairs"] if rehearsal.pairs else [])]
     tokens, arguments = iter(shlex.split(rehearsal.options.command_line)), list[str]()
     for argument in tokens:
         if argument in limits:
