@@ -188,7 +188,7 @@ def _describe_harm(run: ScriptRun) -> str:
 
     Other problems are ignored, because the cluster was already broken before the program started.
     """
-    if run.judged.end.lost and run.judged.end.lost[0].text in run.failures:
+    if any(lost in run.problems for lost in run.judged.end.lost):
         return "acknowledged writes are lost"
     return "quorum is lost" if run.has_lost_quorum else ""
 

@@ -203,3 +203,11 @@ def test_lint_adds_node_that_python_program_labels(tmp_path: Path, call: str) ->
     )
     result = ovnswap("lint", write(tmp_path, text, "join.py"), "-o", "json", "--kube-ovn", "v1.16.2")
     assert [(item["verb"], item["node"]) for item in json.loads(result.stdout)["procedures"]] == [("add", "lon-m7")]
+
+
+@pytest.mark.slow
+def test_branch_that_wipes_every_member_is_reported_to_lose_writes(tmp_path: Path) -> None:
+    path = write(tmp_path, f"if kubectl ko nb dbstatus | grep -q inconsistent; then\n{WIPE}\nfi")
+    findings = json.loads(ovnswap("lint", path, "-o", "json", "--kube-ovn", "v1.16.2").stdout)["findings"]
+    harms = {finding["seen"].rpartition("and then ")[2] for finding in findings if finding["rule"] == "WILL-FAIL"}
+    assert harms == {"acknowledged writes are lost"}
