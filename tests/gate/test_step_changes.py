@@ -186,3 +186,19 @@ def test_missing_backup_is_warning_without_baseline(edit: Edit, missing: list[st
     findings = [finding for finding in build_subject(edit).findings(VARIANT) if finding.rule == "NO-BACKUP"]
     assert [name for finding in findings for name in ("nb", "sb") if name in finding.seen.split()] == missing
     assert all(finding.level == WARNING for finding in findings)
+
+
+def test_scale_is_reported_as_late_newcomer_only_if_it_scales_up() -> None:
+    (guarded,) = built_in_subjects("guarded:replace")
+    variant = next(variant for variant in guarded.select_clusters() if variant.members == 3)
+    plan = guarded.plan(variant)[0]
+
+    def list_rules(edit: Edit) -> set[str]:
+        edited = replace(plan, steps=tuple(edit(list(plan.steps))))
+        subject = Subject("plan.json", "replace", file="plan.json", saved_plan=(edited, ()))
+        return set(list_errors(compare_steps(subject, guarded, variant)))
+
+    unchecked = {steps.ScaleIn(CENTRAL, 3): steps.Scale(CENTRAL, 3)}
+    assert list_rules(lambda plan_steps: [unchecked.get(step, step) for step in plan_steps]) == {"REMOVE-ORDER"}
+    scale_up = steps.Scale(CENTRAL, 4)
+    assert list_rules(lambda plan_steps: [step for step in plan_steps if step != scale_up]) == {"NEWCOMER-LATE"}

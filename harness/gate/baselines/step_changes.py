@@ -162,7 +162,7 @@ class _Comparison:
 
 
 def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
-    rule_id = select_rule(edit.kind, edit.step, context, is_first=edit.original_index == 0)
+    rule_id = select_rule(edit, context)
     rule = RULES_BY_ID.get(rule_id, RULES_BY_ID[FALLBACK_RULE])
     written = context.book.steps
     line = written[edit.index].line if edit.index < len(written) else context.last_line

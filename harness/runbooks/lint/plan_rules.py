@@ -8,12 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import NamedTuple
 
 from harness.errors import BadInput
 from harness.procedures.request import PlanRequest, build_plan
-from harness.procedures.steps import KeepPodForLast, Step
-from harness.runbooks.lint import step_edits
+from harness.procedures.steps import KeepPodForLast
 from harness.runbooks.lint.base import (
     ERROR,
     MEMBERSHIP_VERBS,
@@ -26,23 +24,10 @@ from harness.runbooks.lint.base import (
     Rule,
     build_rule,
 )
-from harness.runbooks.lint.step_edits import FALLBACK_RULE, find_step_edits, select_rule
-
-MISSING, MOVED, NEW = step_edits.MISSING, step_edits.MOVED, step_edits.NEW
+from harness.runbooks.lint.step_edits import FALLBACK_RULE, StepEdit, find_step_edits, select_rule
 
 
-class PlanEdit(NamedTuple):
-    """A step that is missing, moved or new compared with the exported plan, reported at ``line``."""
-
-    kind: str
-    line: int
-    step: Step
-    seen: str
-    is_first: bool = False
-    """Whether the edited step is the first step of the exported plan."""
-
-
-def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
+def find_plan_edits(context: LintContext) -> Iterator[StepEdit]:
     """Yield the edits made since the export. Yield nothing if the runbook is not an exported plan."""
     plan, steps = context.book.exported, context.steps
     order = plan.exported_steps if plan is not None else None
@@ -58,20 +43,17 @@ def find_plan_edits(context: LintContext) -> Iterator[PlanEdit]:
             return
     if not order or order == steps:
         return
-    lines = [written.line for written in context.book.steps] + [context.last_line]
-    for edit in find_step_edits(order, steps):
-        if edit.has_effect:
-            message = edit.describe("the exported plan")
-            yield PlanEdit(edit.kind, lines[edit.index], edit.step, message, is_first=edit.original_index == 0)
+    yield from (edit for edit in find_step_edits(order, steps) if edit.has_effect)
 
 
 def _build_plan_rule(
     name: str, *, hazards: tuple[int, ...] = (), level: str = ERROR, verbs: tuple[str, ...] = MEMBERSHIP_VERBS
 ) -> Rule:
     def check(context: LintContext) -> LintProblems:
+        lines = [written.line for written in context.book.steps] + [context.last_line]
         for edit in find_plan_edits(context):
-            if select_rule(edit.kind, edit.step, context, is_first=edit.is_first) == name:
-                yield edit.line, edit.seen
+            if select_rule(edit, context) == name:
+                yield lines[edit.index], edit.describe("the exported plan")
 
     return build_rule(name, check, level=level, verbs=verbs, hazards=hazards)
 

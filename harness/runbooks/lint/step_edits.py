@@ -7,6 +7,7 @@ from dataclasses import dataclass, fields
 from difflib import SequenceMatcher
 
 from harness.cluster import CENTRAL
+from harness.cluster.procedure_names import PlanVerb
 from harness.procedures.steps import (
     AwaitInOrder,
     Label,
@@ -160,17 +161,18 @@ def _find_crossed_steps(original: Sequence[Step], positions: dict[int, int], num
     return tuple(crossed)
 
 
-def select_rule(kind: str, step: Step, context: LintContext, *, is_first: bool) -> str:
-    """Return the ID of the rule that covers an edit. ``is_first`` is true if ``step`` was originally the first step."""
+def select_rule(edit: StepEdit, context: LintContext) -> str:
+    """Return the ID of the rule that covers ``edit``."""
+    kind, step = edit.kind, edit.step
     if context.book.verb not in MEMBERSHIP_VERBS:
         return FALLBACK_RULE
-    if isinstance(step, AwaitInOrder) and is_first:
+    if isinstance(step, AwaitInOrder) and edit.original_index == 0:
         return "UNSEEN"
     if isinstance(step, Label | Unlabel) and step.key != context.view.label[0]:
         return FALLBACK_RULE  # ovn-central does not select its nodes by this label.
     if isinstance(step, Label | Unlabel) and kind == NEW:
         return "LABEL-OTHER"
-    if isinstance(step, Scale) and kind in (NEW, CHANGED) and step.replicas < len(context.view.labelled()):
+    if isinstance(step, Scale) and _is_scale_down(step, edit.index, context):
         return ScaleIn.changed
     if isinstance(step, SetEnv) and step.workload == CENTRAL:
         return "BRAKES"
@@ -179,4 +181,13 @@ def select_rule(kind: str, step: Step, context: LintContext, *, is_first: bool) 
     ends_the_rollout = isinstance(step, RolloutStatus) and step.workload == CENTRAL
     if ends_the_rollout or (isinstance(step, SetMinReadySeconds) and not step.seconds):
         return "BRAKES-LEFT"
+    if step.changed == Label.changed and context.book.verb == PlanVerb.REMOVE:
+        return FALLBACK_RULE  # That rule is about the new node, and a removal has none.
     return step.changed
+
+
+def _is_scale_down(step: Scale, index: int, context: LintContext) -> bool:
+    """Return whether ``step`` lowers the replica count if it runs at the position ``index``."""
+    earlier = [other for other in context.steps[:index] if isinstance(other, Scale) and other.workload == step.workload]
+    replicas = earlier[-1].replicas if earlier else len(context.view.labelled())
+    return step.replicas < replicas
