@@ -72,10 +72,13 @@ def explain_script_failure(run: ScriptRun) -> Explanation | None:
         events += tuple(action.event for action in run.container_actions if action.at <= blame.loss.at)
     if _has_deleted_database_after_kick(run):
         remedy = remedies.UPDATE_LIST_BEFORE_KICK  # Any later violation only follows from the deleted database.
-    if run.outage is not None:
-        problem, remedy = run.verdict[1][0], remedy or remedies.SHORTEN_STALL
+    if (outage := run.outage) is not None:
+        problem, remedy = run.verdict[1][0], remedy or remedies.RAISE_STALL_LIMIT
         if election := _find_unlisted_nb_leader(run):
-            events, remedy = (*events, election), remedies.MOVE_NB_LEADER
+            events = (*events, election)
+            during = (change for change in run.changes if election.at <= change.at <= outage.start + outage.seconds)
+            has_moved_leader = any("transfer-leadership" in change.what for change in during)
+            remedy = remedies.RAISE_STALL_LIMIT if has_moved_leader else remedies.MOVE_NB_LEADER
     selected = select_events(events)
     if blame.request is not None:
         change = Event(blame.request.at, describe_change(blame.request))

@@ -47,7 +47,16 @@ HARMFUL_SCRIPTS = {
     "node of member": ((f"kubectl delete node {THIRD}", NOTE), 1, remedies.BY_PROPERTY["P15"]),
     "kick from nb only": ((KICK_NB, "sleep 20", NOTE, CLEAR), 1, remedies.KICK_FROM_BOTH),
     "failed kick": ((KICK_NB, "sleep 20", "kubectl ko sb kick ffff", NOTE), 3, remedies.CHECK_KICK),
-    "unfinished removal": ((KICK_NB, "sleep 9", KICK_SB, "sleep 20", NOTE), 3, remedies.FINISH_REMOVAL),
+    "unfinished removal": (
+        (KICK_NB, "sleep 9", KICK_SB, "sleep 20", NOTE),
+        3,
+        remedies.finish_removal(has_label=True, has_replica=True),
+    ),
+    "removal without label": (
+        (KICK_NB, "sleep 9", KICK_SB, f"kubectl label node {THIRD} kube-ovn/role-", "sleep 20"),
+        4,
+        remedies.finish_removal(has_label=False, has_replica=True),
+    ),
     "power off": ((f"ssh {THIRD} poweroff", NOTE, "sleep 30", GIVE_UP), 1, remedies.RESTART_OR_KICK),
     "lost label": (
         (f"kubectl label node {THIRD} kube-ovn/role-", delete(THIRD), NOTE),
@@ -103,3 +112,9 @@ def test_fix_for_deleted_database_is_given_only_if_run_shows_deletion(tmp_path: 
     assert (
         explain_script_failure(replace(result, container_actions=others)).fix != remedies.UPDATE_LIST_BEFORE_KICK.text
     )
+
+
+@pytest.mark.parametrize(("checked", "fix"), [(THIRD, ""), (FIRST, remedies.CHECK_BEFORE_STOP.text)])
+def test_check_is_advised_only_if_script_did_not_check_stopped_node(tmp_path: Path, checked: str, fix: str) -> None:
+    result = run(tmp_path, f"ovnswap check stop {checked}", f"ssh {SECOND} reboot", f"ssh {THIRD} reboot")
+    assert explain_script_failure(result).fix == fix

@@ -87,12 +87,12 @@ def test_restart_before_kick_is_suggested_only_if_three_voters_ran(lab, is_dead,
     assert run_until_stop(lab, *kicks, *scale_in, restart, NEVER_FINISHES) == [fix.text]
 
 
-def test_stall_with_unknown_cause_has_only_general_fix(lab):
+def test_stall_with_unknown_cause_advises_only_limit(lab):
     outcome = scenario.swap(lab, guarded.remove(lab.view(), C))
     history = replace(outcome.history, writes=outcome.history.writes[:4])
     with pytest.raises(AssertionError, match="acknowledged no writes") as raised:
         scenario.assert_end(replace(outcome, history=history))
-    assert list_fixes(str(raised.value)) == [remedies.SHORTEN_STALL.text]
+    assert list_fixes(str(raised.value)) == [remedies.RAISE_STALL_LIMIT.text]
 
 
 def test_confirm_end_is_not_suggested_if_procedure_has_it(lab):

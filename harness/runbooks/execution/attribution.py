@@ -86,6 +86,10 @@ class ScriptEvidence(CauseFinder):
         """Return whether ``change`` is a stop that a ``shutdown`` command scheduled for later."""
         return any(delayed is change for delayed in self._delayed)
 
+    def has_run_check(self, *words: str) -> bool:
+        """Return whether the script ran an ovnswap command that has all of ``words`` among its arguments."""
+        return any({"ovnswap", *words} <= set(call.typed.split()) for call in self.calls)
+
     def list_ineffective_requests(self) -> list[RecordedRequest]:
         """Return the requests that changed no member, workload, label or database file."""
         effective = set(self._numbers.values())
@@ -137,10 +141,13 @@ def attribute_failure(evidence: ScriptEvidence, failures: Sequence[Reason], *, h
         return blame
     if not has_finished and rate_damage(first) is not Damage.DATA:
         return None
+    remedy: Remedy | None
     if rate_damage(first) is Damage.DATA:
         remedy = remedies.KEEP_ROWS
     elif (invariant := find_invariant_id(first)) in (Converged.id, WorkloadsServe.id):
         remedy = remedies.BY_PROPERTY[invariant]
+    elif evidence.has_run_check("status"):
+        remedy = None
     else:
         remedy = remedies.CHECK_END_STATE
     return _build_blame(evidence, first, Cause(remedy=remedy), evidence.end.at)
@@ -218,9 +225,19 @@ def _attribute_quorum_loss(
         cause = replace(cause, remedy=remedies.CHECK_BEFORE_STOP)
     if cause.remedy is None and change is not None:
         cause = replace(cause, remedy=remedies.CHECK_BEFORE_STOP)
+    if cause.remedy == remedies.CHECK_BEFORE_STOP and _has_checked_node(evidence, cause.change):
+        cause = replace(cause, remedy=None)
     if evidence.is_delayed(cause.change):
         cause = replace(cause, remedy=remedies.REBOOT_WITHOUT_DELAY)
     return replace(_build_blame(evidence, failure, cause, at), loss=loss)
+
+
+def _has_checked_node(evidence: ScriptEvidence, stop: Change | None) -> bool:
+    """Return whether the script ran ``ovnswap check stop`` for the node whose member ``stop`` stopped."""
+    if stop is None:
+        return False
+    nodes = (node for node in evidence.end.nodes if concerns_node(stop.action, node.name, node.address))
+    return any(evidence.has_run_check("check", "stop", node.name) for node in nodes)
 
 
 def _attribute_incomplete_kick(
@@ -301,7 +318,9 @@ def _explain_broken_server(evidence: ScriptEvidence, host: str, *, has_finished:
     if is_leaving and not has_finished:
         return None  # The rest of the script may remove the address.
     if is_leaving:
-        return Cause(node_ips or last, remedy=remedies.FINISH_REMOVAL)
+        central = end.workload(CENTRAL)
+        has_replica = central is not None and central.replicas > len(health.all_member_hosts(end))
+        return Cause(node_ips or last, remedy=remedies.finish_removal(has_label=is_labeled, has_replica=has_replica))
     if not is_labeled:
         label = _find_last_setting(evidence, SetBy("label_node", node))
         return Cause(label or node_ips, remedy=remedies.FOR_END_STATE["label_node"])
@@ -318,7 +337,7 @@ def _explain_pending_pod(evidence: ScriptEvidence) -> Cause | None:
     change = evidence.find_last_change(
         evidence.end.at, lambda act: act.what == "label_node" or (act.what == "scale" and CENTRAL in act.arguments)
     )
-    return replace(cause, change=change, remedy=remedies.MATCH_REPLICAS)
+    return replace(cause, change=change)
 
 
 def _attribute_wrong_value(evidence: ScriptEvidence, problem: Reason, *, has_finished: bool) -> Blame | None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Database
+from harness.cluster.addresses import split_list
 from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, ServerEffect
 from harness.cluster.names import CONTROLLER
 from harness.cluster.runs.events import Event
@@ -16,6 +17,7 @@ from harness.invariants import OperatorAction
 from harness.invariants.actions import STOP_SERVERS, kicked_host
 from harness.invariants.outages import FaultHistory
 from harness.runner.explain import remedies
+from harness.runner.explain.precautions import Precautions
 from harness.runner.explain.remedies import Remedy
 from harness.runner.explain.trace import Change, RunTrace, Stall, Stop
 from harness.util.phrases import count_noun
@@ -71,6 +73,7 @@ class CauseFinder:
         self._interference = trace.interference
         self._unlisted_leaders = trace.unlisted_leaders
         self._samples = samples
+        self._precautions = Precautions(trace.changes, samples)
         self._view = view
         self._pod_stops = lab.pod_stops()
         views = (view, *(change.action.view for change in trace.changes[:1]))  # The run may have deleted a node.
@@ -188,12 +191,16 @@ class CauseFinder:
         kicks = [kick for host in removed if (kick := self._find_kick(last.database, host, last.at)) is not None]
         events = [self.describe(kick) for kick in kicks]
         for host in sorted(set(last.members) - last.running):
-            events += self._explain_stop(history, host).events
+            stop = self._explain_stop(history, host)
+            events += stop.events
+            # A later restart would have been safe if the scale-down had not taken this member's pod.
+            if not cause.fault and self._precautions.is_early_scale_down(stop.change):
+                cause = replace(cause, change=stop.change, remedy=stop.remedy)
         remedy = cause.remedy
         if is_restart and len(last.members) <= 2 and remedy in (remedies.ROLL_ONE_POD, remedies.DELETE_ONE_POD):
             had_three = any(len(sample.running.intersection(sample.members)) >= 3 for sample in history)
             remedy = remedies.RESTART_BEFORE_KICK if kicks and had_three else remedies.ADD_VOTER_FIRST
-        return replace(cause, events=(*events, *cause.events), remedy=remedy)
+        return replace(cause, events=(*events, *cause.events), remedy=self._precautions.revise(remedy, cause.change))
 
     def _find_kick(self, database: Database, host: str, until: float) -> Change | None:
         return self.find_last_change(until, lambda act: act.database is database and _is_kick_of(act, host))
@@ -211,14 +218,18 @@ class CauseFinder:
         trigger = self._find_stall_trigger(stall)
         unlisted = next(((at, node) for at, node in self._unlisted_leaders if stall.start < at < stall.end), None)
         if unlisted is None or stall.database is not Database.NB:
-            return replace(trigger, remedy=None)  # The trigger's fix is for a quorum loss, which did not occur.
+            # The trigger's fix is for a quorum loss, which did not occur.
+            return replace(trigger, remedy=self._precautions.select_stall_remedy(stall, trigger.change))
         at, node = unlisted
         election = Event(at, f"the nb leader was {node}, which OVN_DB_IPS of {CONTROLLER} did not list")
         events = (*trigger.events, election)
         update = self.find_last_change(stall.end, lambda act: act.what == "set_env" and act.arguments[1] == CONTROLLER)
-        if update is not None:
-            events = (*events, self.describe(update))
-        return replace(trigger, events=events, remedy=remedies.UPDATE_CLIENTS_FIRST)
+        if update is None:
+            return replace(trigger, events=events, remedy=remedies.UPDATE_CLIENTS_FIRST)
+        listed = map(self._name, split_list(str(update.action.arguments[-1])))
+        was_updated_first = update.action.at <= stall.start and node in listed
+        remedy = remedies.AWAIT_CLIENTS if was_updated_first else remedies.UPDATE_CLIENTS_FIRST
+        return replace(trigger, events=(*events, self.describe(update)), remedy=remedy)
 
     def _find_stall_trigger(self, stall: Stall) -> Cause:
         """Return the leadership transfer or the stopped server that started ``stall``, or else the earlier events."""
@@ -252,10 +263,13 @@ class CauseFinder:
                 still_down = Event(until, f"the {database} member on {self._name(host)} was still not running")
                 remedy = remedies.KEEP_MEMBER_STARTABLE if self._is_kept_from_starting(host, history[-1]) else None
                 cause = replace(cause, events=(*cause.events, still_down), remedy=remedy)
+                was_kicked = self._find_kick(database, host, until) is not None  # The kick was not committed.
                 if cause.change is not None and cause.change.action.what == "kick":
-                    return replace(cause, remedy=remedies.KICK_FROM_BOTH)
+                    return replace(cause, remedy=None if was_kicked else remedies.KICK_FROM_BOTH)
                 if host == departing:  # Stopping its pod is correct, so the change that did so is not the mistake.
-                    return replace(cause, change=None, remedy=remedies.KICK_DEPARTING)
+                    return replace(cause, change=None, remedy=None if was_kicked else remedies.KICK_DEPARTING)
+                if self._precautions.is_early_scale_down(cause.change):
+                    return replace(cause, remedy=remedies.AWAIT_KICKED_POD)
                 return self._add_start_obstacle(cause, self._name(host), until)
         return None
 

@@ -87,7 +87,7 @@ class FailureExplainer:
         started = [step for at, step in self._trace.steps if at <= stall.start + WRITE_INTERVAL]
         during = f", after the start of step {started[-1].number} ({started[-1].step.title})" if started else ""
         explanation = self._assemble(f"{stall}{during}", cause, stall.end)
-        return replace(explanation, fix=explanation.fix or remedies.SHORTEN_STALL.text)
+        return replace(explanation, fix=explanation.fix or remedies.RAISE_STALL_LIMIT.text)
 
     def list_faults(self) -> list[Event]:
         """Return the faults that were injected during the run."""
@@ -220,7 +220,7 @@ class FailureExplainer:
         )
         events = (self._causes.describe(change),) if change is not None else ()
         remedy = remedies.FOR_END_STATE[setter.method]
-        if change is None or setter.method in _TEMPORARY_CHANGES:
+        if change is None or (change.action.is_own and setter.method in _TEMPORARY_CHANGES):
             return Cause(
                 omission=remedies.OMISSIONS[setter.method].format(target=setter.target), events=events, remedy=remedy
             )
@@ -318,8 +318,18 @@ def _describe_reruns(stops: Sequence[Stop]) -> str:
 
 
 def select_events(events: Sequence[Event]) -> tuple[Event, ...]:
-    """Return the latest of ``events`` in chronological order, without duplicates."""
-    return tuple(sorted(dict.fromkeys(events), key=lambda event: event.at)[-MAX_EVENTS:])
+    """Return the latest of ``events`` in chronological order, without duplicates.
+
+    Several steps can run at the same simulated time, so their numbers break ties. An event without a step stays after
+    the step that precedes it in ``events``, which is its cause.
+    """
+    positions: dict[Event, tuple[float, int]] = {}
+    number = 0
+    for event in events:
+        if event.step is not None:
+            number = event.step.number
+        positions.setdefault(event, (event.at, number))
+    return tuple(sorted(positions, key=positions.__getitem__)[-MAX_EVENTS:])
 
 
 def hide_own_frames(error: Exception) -> None:

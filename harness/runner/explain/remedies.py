@@ -39,6 +39,9 @@ ROLL_ONE_POD = Remedy(
     "pause the rollout before you change the template, and replace each pod only while all other members are running",
     "SetMinReadySeconds, PauseRollout, RollNextPod",
 )
+RESUME_FOR_ONE_POD = Remedy(
+    "resume the rollout for one pod at a time, and only while all other members are running", "RollNextPod"
+)
 DELETE_ONE_POD = Remedy("delete one pod at a time, and only while all other members are running", "AwaitInOrder")
 CHECK_BEFORE_STOP = Remedy("run ovnswap check stop NODE --wait 15m before each drain, reboot or pod deletion")
 REBOOT_WITHOUT_DELAY = Remedy(
@@ -50,6 +53,10 @@ KICK_WHILE_DOWN = Remedy(
 SCALE_IN = Remedy(
     "scale down by one, and only when the departing member's pod is the one that the ReplicaSet deletes first",
     "ScaleIn",
+)
+AWAIT_KICKED_POD = Remedy(
+    "scale down only after the kicked member's pod is NotReady. Until then, the ReplicaSet can delete a live member",
+    "AwaitNotReady, ScaleIn",
 )
 DELETE_FILES_LAST = Remedy("delete a node's files only after it has left both databases", "Remove, ClearFiles")
 KEEP_MEMBER_STARTABLE = Remedy("a member needs its label, a replica and its address in NODE_IPS until it is kicked")
@@ -79,6 +86,12 @@ UPDATE_CLIENTS_FIRST = Remedy(
     "SetEnv, AwaitClients",
     ADDITION_SECTION,
 )
+AWAIT_CLIENTS = Remedy(
+    "clients write only through the leader, so wait until the pods of kube-ovn-controller have the new OVN_DB_IPS "
+    "before an ovn-central pod restarts",
+    "AwaitClients",
+    ADDITION_SECTION,
+)
 MOVE_NB_LEADER = Remedy(
     "ovn-northd connects only to the NODE_IPS of its own pod. Until the rollout ends, poll the new member, and send it "
     "cluster/failure-test transfer-leadership whenever it is the leader of nb (see "
@@ -90,9 +103,10 @@ UPDATE_LIST_BEFORE_KICK = Remedy(
     "the address from NODE_IPS of every pod before the kick"
 )
 SHORTEN_STALL = Remedy(
-    "transfer leadership away from a member before it stops, and restart one pod at a time. If your applications "
-    "tolerate this stall, raise the limit with max-stall in ovnswap.toml"
+    "transfer leadership away from a member before it stops. If your applications tolerate this stall, raise the limit "
+    "with max-stall in ovnswap.toml"
 )
+RAISE_STALL_LIMIT = Remedy("if your applications tolerate this stall, raise the limit with max-stall in ovnswap.toml")
 CHECK_KICK = Remedy("look up the departing member's ID in each database, and kick that ID until it is gone")
 RESTART_OR_KICK = Remedy(
     "bring each stopped member back (start and uncordon its node, and keep its files), or kick it from nb and sb"
@@ -100,10 +114,6 @@ RESTART_OR_KICK = Remedy(
 REJOIN_WITHOUT_FILES = Remedy(
     "a node can join only if NODE_IPS lists it, its old servers were kicked, and its old nb and sb files were deleted "
     "before its pod starts"
-)
-FINISH_REMOVAL = Remedy(
-    "after the kick, remove the node's label, scale down and remove its address from NODE_IPS. To let it rejoin "
-    "instead, delete its nb and sb files and then its pod"
 )
 KEEP_ROWS = Remedy(
     "keep the members' database files, and keep a running member first in NODE_IPS whenever a pod starts"
@@ -183,3 +193,15 @@ OMISSIONS = {
     "kick": "no step kicked the member from {target}",
 }
 """The description of a missing step, with the same keys as :data:`FOR_END_STATE`."""
+
+
+def finish_removal(*, has_label: bool, has_replica: bool) -> Remedy:
+    """Return the fix for a kicked node that NODE_IPS still lists. It names only the changes that are missing."""
+    missing = ["remove the node's label"] if has_label else []
+    if has_replica:
+        missing.append("scale down")
+    first = f"{', '.join(missing)} and " if missing else ""
+    return Remedy(
+        f"after the kick, {first}remove the node's address from NODE_IPS. To let it rejoin instead, delete its nb and "
+        "sb files and then its pod"
+    )
