@@ -498,7 +498,7 @@ def test_exported_plan_round_trips(name: str) -> None:
     parsed = read_single(text, view, "", "a.md")
     restored = parsed.plan()
     assert (restored.digest, restored.steps) == (plan.digest, plan.steps)
-    with_notes = replace(restored, notes=plan.notes, checks=plan.checks)
+    with_notes = replace(restored, notes=plan.notes, tasks=plan.tasks, checks=plan.checks)
     assert render_runbook(with_notes, with_notes.forecast(view), view) == text
 
 
