@@ -38,6 +38,12 @@ _PARAMETER_EXPANSION_PATTERN = re.compile(
 _BRACE_EXPANSION_PATTERN = re.compile(r"\{(?:([^{}]*,[^{}]*)|(-?\d+|[a-zA-Z])\.\.(-?\d+|[a-zA-Z])(?:\.\.-?(\d+))?)\}")
 _HEREDOC_TOKEN = re.compile(r"(?s)\\.|(\$[\d@*#?$]|\$\w+|`[^`]*`)|(`|\$[({])")
 """An escape, an expansion that the grammar misses in a here-document, or the start of an incomplete one."""
+_SUBSTITUTION = r"\$\((?:[^()]|\([^()]*\))*\)"
+_WORD_PART = re.compile(
+    rf"""'[^']*'|"(?:\\.|{_SUBSTITUTION}|[^"\\])*+"|{_SUBSTITUTION}"""
+    r"|\$\{(?:[^{}]|\{[^{}]*\})*\}|\$'[^']*'|\$[\w#?@*]\w*|\\.|[\s\S]"
+)
+"""A quoted string, an expansion or a single character. A quote inside ``$(...)`` does not end the enclosing string."""
 _NUMBERED_PREFIX = re.compile(r"\$\d\w")
 _PLAIN_WORD = re.compile(r"""([-\w=/.:,%+@]+)|'([^']*)'|"([^"$`\\]*)\"""", re.ASCII)
 _ESCAPABLE_CHARACTERS = {"string": '$`"\\\\', "heredoc_body": "$`\\\\"}
@@ -169,8 +175,7 @@ class WordExpander:
         ``is_in_string`` means that the text is inside double quotes, where single quotes have no special meaning.
         """
         result = ""
-        for part in re.findall(r"""'[^']*'|"(?:\\.|[^"\\])*"|\$\((?:[^()]|\([^()]*\))*\)|\$\{(?:[^{}]|\{[^{}]*\})*\}|"""
-                               r"""\$'[^']*'|\$[\w#?@*]\w*|\\.|[\s\S]""", text):  # fmt: skip
+        for part in _WORD_PART.findall(text):
             if part[0] == "\\":
                 result += part[-1].translate(_MARK_QUOTED_TABLE)
             elif len(part) > 1 and part[0] == "'" and is_in_string:

@@ -99,6 +99,8 @@ SCRIPTS = [
     "set -e; n=0; ((n++)); echo not",
     "for a in 1 2; do for b in 1 2 3; do [ $b = 2 ] && continue 2; echo $a$b; done; done; for w; do echo $w; done",
     "n=0; until [ $n -ge 2 ]; do n=$((n + 1)); done; if false; then :; elif true; false; then :; else echo $n; fi",
+    'for w in two six; do case "<$A>" in *" $(echo "$w")>"*) echo has $w;; *) echo lacks $w;; esac; done',
+    'echo "${B:-"$(echo "a  b")"}"; [[ $A == "$(echo "one") "* ]]',
     'case $A in x|"one*") echo 1;; one\\ [st]*) echo 2;; *) echo 3;; esac; while [ $# -gt 0 ]; do echo $1; shift; done',
     "cat <<E\n$A \\$A $(echo b) \"q\" 'r'\nE\ncat <<-'E'\n\t$A\n\tE",
     "true && echo a >/dev/null; echo b | cat >&2; echo c && echo d >/dev/null; { echo e; echo f >&2; } 2>&1",
