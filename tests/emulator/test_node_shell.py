@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
@@ -24,6 +25,7 @@ from harness.cluster.switches import chassis_delete_command
 from harness.emulator.clock import LabClock
 from harness.emulator.kube.objects import LabObjects
 from harness.emulator.nodes.containers import Containers, NotRunning
+from harness.emulator.nodes.ovn_tools import _CONTROL_COMMAND_ARGUMENT_COUNTS
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.procedures.steps import FoundCluster
 from harness.shell import interpreter
@@ -248,6 +250,28 @@ def test_appctl_output_imitates_ovsdb_server(inside: CentralShell) -> None:
     assert "not a valid command" in inside.sh(f"ovn-appctl {NB_SOCKET} cluster/stats x").err
     assert "cannot connect" in inside.sh("ovn-appctl -t /var/run/ovn/other.ctl version").err
     assert inside.sh("ovn-nbctl --no-leader-only get-connection").out == 'read-write role="" ptcp:6641:[::]\n'
+
+
+def test_compaction_needs_no_database_name() -> None:
+    compact = f"ovn-appctl {NB_SOCKET} ovsdb-server/compact"
+    with closing(executors.create("sim", ClusterSpec(versions=V1_13_OVS_3_1))) as cluster:
+        inside = CentralShell(cluster)
+        assert inside.sh(f"{compact} OVN_Southbound").code == 2
+        assert inside.sh(compact) == (0, "", "")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("real_ovsdb")
+def test_appctl_accepts_as_many_arguments_as_real_server(inside: CentralShell) -> None:
+    def find_count_error(output: str) -> list[str]:
+        return re.findall(r"command .* arguments", output)
+
+    with closing(executors.create("ovsdb", ClusterSpec(members=1, spares=0))) as cluster:
+        real = CentralShell(cluster)
+        for verb in _CONTROL_COMMAND_ARGUMENT_COUNTS:
+            for count in range(4):
+                command = f"ovn-appctl {NB_SOCKET} {verb}" + " other" * count
+                assert find_count_error(inside.sh(command).err) == find_count_error(real.sh(command).err), command
 
 
 def test_appctl_times_out_on_paused_server(inside: CentralShell) -> None:

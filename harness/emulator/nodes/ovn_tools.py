@@ -398,9 +398,12 @@ class OvnTools:
             raise Unknown(f"ovn-appctl {' '.join(args)}: not supported by the lab")
         if verb not in _CONTROL_COMMAND_ARGUMENT_COUNTS:
             return 2, f'"{verb}" is not a valid command (use "list-commands" to see a list of valid commands)'
-        if len(rest) != _CONTROL_COMMAND_ARGUMENT_COUNTS[verb]:
-            return 2, f'"{verb}" command requires {_CONTROL_COMMAND_ARGUMENT_COUNTS[verb]} arguments'
-        if rest[0] != database.schema and verb != "cluster/failure-test":
+        minimum, maximum = _CONTROL_COMMAND_ARGUMENT_COUNTS[verb]
+        if len(rest) < minimum:
+            return 2, f'"{verb}" command requires at least {minimum} arguments'
+        if len(rest) > maximum:
+            return 2, f'"{verb}" command takes at most {maximum} arguments'
+        if rest and rest[0] != database.schema and verb != "cluster/failure-test":
             return 2, "unknown cluster" if verb.startswith("cluster/") else "no database by that name"
         ids = {"cluster/cid": server.disk.cid or "", "cluster/sid": server.disk.sid}
         if verb == "ovsdb-server/get-db-storage-status" and server.disk.sid in self._inconsistent:
@@ -573,17 +576,17 @@ _READ_ONLY_TOOL_COMMANDS = (
     "show-log",
 )
 _CONTROL_COMMAND_ARGUMENT_COUNTS = {
-    "cluster/change-election-timer": 2,
-    "cluster/cid": 1,
-    "cluster/failure-test": 1,
-    "cluster/kick": 2,
-    "cluster/leave": 1,
-    "cluster/sid": 1,
-    "cluster/status": 1,
-    "ovsdb-server/compact": 1,
-    "ovsdb-server/get-db-storage-status": 1,
+    "cluster/change-election-timer": (2, 2),
+    "cluster/cid": (1, 1),
+    "cluster/failure-test": (1, 1),
+    "cluster/kick": (2, 2),
+    "cluster/leave": (1, 1),
+    "cluster/sid": (1, 1),
+    "cluster/status": (1, 1),
+    "ovsdb-server/compact": (0, 1),
+    "ovsdb-server/get-db-storage-status": (1, 1),
 }
-"""The supported commands of ovsdb-server(1) and their argument counts."""
+"""The supported commands of ovsdb-server(1), with their minimum and maximum number of arguments."""
 
 _NO_OP_COMMANDS = ("cluster/set-backlog-threshold", "ovsdb-server/memory-trim-on-compaction")
 _REAL_SERVER_ONLY = re.compile(
