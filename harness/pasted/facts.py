@@ -58,7 +58,10 @@ MAX_ERROR_SEARCH_LINES = 100
 _OTHER_SYSTEMS = (
     (re.compile(r"\b(?:ovnkube-\w+|openshift-ovn-kubernetes)"), "OVN-Kubernetes"),
     (
-        re.compile(r"\b(?:ovn-ovsdb-[ns]b|ovn_(?:northd|[ns]b_db)\b|ovn-dbs-bundle|neutron-ovn|ovsdbserver-[ns]b)"),
+        # After the sequence number of a log line, as in "|00007|ovn_northd|", the name is that of a module.
+        re.compile(
+            r"(?<!\d\|)\b(?:ovn-ovsdb-[ns]b|ovn_(?:northd|[ns]b_db)\b|ovn-dbs-bundle|neutron-ovn|ovsdbserver-[ns]b)"
+        ),
         "OpenStack",
     ),
     (re.compile(r"\bovn-central/\d+"), "Charmed OVN"),

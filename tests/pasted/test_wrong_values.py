@@ -48,6 +48,15 @@ def test_node_names_in_node_ips_block_plans_and_are_resolved_in_fix(text: str) -
         build_plan_with_remedies(REMOVAL, view, {}.get)
 
 
+def test_assumed_node_ips_is_not_reported_as_invalid() -> None:
+    status = NB
+    for name, address in ADDRESSES.items():
+        status = status.replace(f"[{address}]", f"{name}.internal").replace(address, f"{name}.internal")
+    view = read(status).view
+    assert "ctl-a.internal" in view.node_ips
+    assert "invalid-node-ips" not in {check.id for check in diagnose(view)}
+
+
 def test_fix_for_unresolvable_node_ips_asks_for_members_first() -> None:
     texts = POD_TABLE, deployment_with("10.44.0.21,10.44.0.22/24,10.44.0.23")
     assert "cluster/status" in diagnose(read(*texts).view)[0].commands[0]
@@ -83,6 +92,11 @@ def test_mention_of_other_system_refuses_only_plans() -> None:
     assert any("OpenStack" in assumption for assumption in known.assumptions)
     with pytest.raises(Refused, match="OpenStack"):
         read(*texts, partly=False)
+
+
+def test_module_name_in_log_of_northd_is_not_container_of_other_system() -> None:
+    log = "2026-03-09T11:42:17.204Z|00031|ovn_northd|INFO|OVN SB IDL reconnected, force recompute.\n"
+    assert read(POD_TABLE, NB, SB, log).assumptions == read(POD_TABLE, NB, SB).assumptions
 
 
 @pytest.mark.parametrize(

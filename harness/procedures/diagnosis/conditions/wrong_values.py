@@ -8,6 +8,7 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, Database, Node, Pod
 from harness.cluster.addresses import is_ip, join_list, split_list
 from harness.cluster.kube_objects import canonical_address
 from harness.cluster.preflight import Check
+from harness.cluster.view import Fact
 from harness.procedures.advice.remedy import Remedy, request_output
 from harness.procedures.diagnosis.advice_forecast import describe_stall, must_pause_before
 from harness.procedures.diagnosis.base import Files, Observation, condition
@@ -46,7 +47,7 @@ def detect_unexplained_state(view: ClusterView, files: Files) -> Iterator[Check]
 def detect_invalid_node_ips(view: ClusterView, files: Files) -> Iterator[Check]:
     """Report entries in NODE_IPS that are not IP addresses, such as node names."""
     invalid = [entry for entry in view.node_ips if not is_ip(entry)]
-    if not invalid:
+    if not invalid or not view.knows(Fact.NODE_IPS):
         return
     addresses = _infer_addresses(view)
     value = word(f"NODE_IPS={join_list(addresses)}") if addresses else "NODE_IPS=<ADDRESSES>"
