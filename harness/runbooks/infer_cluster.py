@@ -245,7 +245,7 @@ def infer_procedure_cluster(
     lists = [_parse_addresses(call.address_list) for call in section.calls]
     listed = list(dict.fromkeys(address for entry in lists for address in entry))
     ids = [digits for database in DATABASES for digits in _kicked_ids(section.calls, database)]
-    node_arguments = (call["node"] or "".join(re.findall(r"<\w+@(.+)>", call["pod"])) for call in section.calls)
+    node_arguments = map(_find_node, section.calls)
     named_nodes = [
         name for name in dict.fromkeys(node_arguments) if not is_ip(name) and _NODE_NAME_PATTERN.fullmatch(name)
     ]
@@ -255,6 +255,9 @@ def infer_procedure_cluster(
             0 if section.verb == PlanVerb.RECOVER else spec.members - (section.verb != PlanVerb.ADD)
         ]
         return InferredCluster(section.verb, section.line, node, spec, False)
+    if section.verb == PlanVerb.REPAIR and not target_name:
+        rebuilt = (_find_node(call) for call in section.calls if call.verb in ("leave", "rmfile"))
+        target_name = next((name for name in rebuilt if name in named_nodes), "")
     new, new_address = section.newcomer, ""
     address = pairs.get(target_name) or kicked or _infer_target_address(section, example)
     if section.verb == PlanVerb.REPLACE:
@@ -310,6 +313,11 @@ def infer_procedure_cluster(
     return InferredCluster(
         section.verb, section.line, names.get(address, _name_from_address(address)), spec, literal, bool(target_name)
     )
+
+
+def _find_node(call: RunbookCommand) -> str:
+    """Return the node that a command names, directly or through the lookup of its pod, or ""."""
+    return call["node"] or "".join(re.findall(r"<\w+@(.+)>", call["pod"]))
 
 
 def _count_other_members(section: ProcedureSection) -> int:
@@ -445,6 +453,9 @@ def _assign_names(
         others = {at: name for at, name in _EXAMPLE_NODES_BY_ADDRESS.items() if name not in (*names.values(), *named)}
         names = {**{at: others[at] for at in (*members, address) if at in others}, **names}
     unused = [member for member in members if member not in names and member != address]
+    if address in members and address not in names:
+        # The target was not recognized, but it may be one of the named nodes. That node must not become a spare.
+        unused.append(address)
     others_free, assigned = _free_addresses([*members, *names, address]), {*names.values()}
     for name in named:
         if name not in assigned:

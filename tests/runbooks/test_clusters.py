@@ -151,3 +151,25 @@ def test_address_assignment_takes_linear_time(tmp_path: Path, monkeypatch: pytes
     script.write_text("#!/bin/sh\n" + "".join(f"kubectl label node worker-{n} kube-ovn/role-\n" for n in range(60)))
     assert ovnswap("lint", str(script)).stdout
     assert 0 < len(parsed) < 60 * 10
+
+
+@pytest.mark.parametrize(
+    ("node", "others"),
+    [("kube-ovn-control-plane3", ()), ("rack7-db", ()), ("rack7-db", ("rack1-db", "rack2-db"))],
+)
+def test_node_that_script_reaches_through_computed_pod_is_member(node: str, others: tuple[str, ...]) -> None:
+    checks = "".join(f"kubectl uncordon {name}\n" for name in others)
+    script = f"""\
+#!/bin/bash
+{checks}current() {{
+  kubectl get pod -n kube-system -l app=ovn-central --field-selector spec.nodeName={node} \\
+    -o 'jsonpath={{.items[*].metadata.name}}'
+}}
+inside() {{ kubectl exec -n kube-system "$(current)" -- "$@"; }}
+inside ovn-appctl -t /var/run/ovn/ovnsb_db.ctl cluster/leave OVN_Southbound
+inside rm /etc/ovn/ovnsb_db.db
+kubectl delete pod -n kube-system "$(current)"
+kubectl rollout status -n kube-system deployment/ovn-central
+"""
+    cluster = infer_cluster(script)
+    assert (cluster.node, cluster.spec.members, cluster.spec.spares) == (node, 3, 0)
