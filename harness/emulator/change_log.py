@@ -81,6 +81,7 @@ class ChangeLog:
             ] or [""]
             if args[:1] == ["helm"] and args[-1] in (helm.WAIT, helm.ROLL_BACK, helm.WAIT_FOR_ROLLBACK):
                 return  # This request belongs to the upgrade that is already recorded.
+            node = node.rpartition("@")[2]
             text = " ".join(args if args[:1] == ["helm"] else ["ssh", node, *args[2 * (args[:2] == ["sh", "-c"]) :]])
         self.call = self._locate(text, logged_arguments)
         self.calls[self.call] = None

@@ -266,6 +266,7 @@ class InProcessKubectl:
         self._start_request(resources.PODS, 2)
         try:
             if args.namespace == NODE_SHELL_NAMESPACE:
+                name = self._containers.log_in(name)
                 shell = self._containers.node_shell(name)
             else:
                 pod = self._get_object(RequestTarget(resources.PODS, args.namespace, name))

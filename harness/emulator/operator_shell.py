@@ -42,12 +42,13 @@ NODE_PROGRAMS = ("cp", "install", "ls", "mv", "ovsdb-tool", "rm", "unlink")
 DEFAULT_VARIABLES = {"PATH": "/usr/bin:/bin", "USER": "root", "UID": "0", "EUID": "0", "HOSTNAME": "lab"}
 _CLIENT_OPTIONS = ("context", "kubeconfig", "namespace", "request-timeout")
 _EXEC_OPTIONS = (*_CLIENT_OPTIONS, "as", "cluster", "container", "pod-running-timeout", "quiet", "stdin", "tty", "user")
-_IGNORED_SSH_OPTIONS = "4 6 A a C K k q T t v X x Y y B= b= c= E= e= F= I= i= J= l= m= p= S="
+_IGNORED_SSH_OPTIONS = "4 6 A a C K k q T t v X x Y y B= b= c= E= e= F= I= i= J= m= p= S="
 """The options that only affect how ssh connects. The sandbox's ``ssh`` accepts the same options."""
 _UNSUPPORTED_SSH_SETTING = re.compile(
     r"(?im)^\s*(ForkAfterAuthentication|HostName|LocalCommand|RemoteCommand|SessionType|StdinNull)\b"
 )
 """The settings of ``ssh -o`` that change which command runs, or where and how it runs."""
+_SSH_USER_SETTING = re.compile(r'(?im)^\s*User[\s=]+"?([^\s"]+)')
 
 
 def run_to_completion(work: Coroutine[Any, Any, int]) -> int:
@@ -229,6 +230,11 @@ class OperatorShell(ShellHooks):
         source = Input(b"" if "n" in options else await call.streams.read())
         node = host.rpartition("@")[2]
         self._record_command(call, [NODE_SHELL_NAMESPACE, node, text])
+        try:
+            self.containers.log_in(host)
+        except NotRunning as problem:
+            self.clock.begin_request()  # Time must pass, or a loop that retries the login would never end.
+            return call.fail(str(problem))
         remote = replace(call, words=["sh", "-c", text or "sh"], streams=replace(call.streams, read=source))
         return await self._remote(remote, ("ssh", node), NODE_SHELL_NAMESPACE, node)
 
@@ -267,8 +273,8 @@ def parse_ssh_arguments(words: Sequence[str]) -> tuple[str, str]:
 
 
 def _parse_ssh_command(words: Sequence[str]) -> tuple[dict[str, str], str, str]:
-    """Return the options, the destination and the remote command. Options may follow the destination."""
-    parse = partial(parse_options, "ssh", known="n o=", ignored=_IGNORED_SSH_OPTIONS, stop_at_operand=True)
+    """Return the options, ``[USER@]NODE`` and the remote command. Options may follow the destination."""
+    parse = partial(parse_options, "ssh", known="n l= o=", ignored=_IGNORED_SSH_OPTIONS, stop_at_operand=True)
     before, operands = parse(words)
     if not operands:
         raise Unknown("ssh without a destination: not supported by the lab")
@@ -276,4 +282,8 @@ def _parse_ssh_command(words: Sequence[str]) -> tuple[dict[str, str], str, str]:
     for options in (before, after):
         if setting := _UNSUPPORTED_SSH_SETTING.search(options.get("o", "")):
             raise Unknown(f"ssh -o {setting[1]}: option not supported by the lab")
-    return before | after, operands[0], " ".join(command)
+    options, destination = before | after, operands[0]
+    settings = f"{before.get('o', '')}\n{after.get('o', '')}"
+    if users := [*options.get("l", "").split(), *_SSH_USER_SETTING.findall(settings)]:
+        destination = f"{users[0]}@{destination.rpartition('@')[2]}"
+    return options, destination, " ".join(command)

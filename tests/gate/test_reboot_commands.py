@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
+from harness.gate.branches import check_branches
 from harness.rehearsal.case import PlannedFault, Position
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX, ScriptRun
 from harness.runbooks.execution.script_run import run_script
@@ -81,6 +83,33 @@ def test_pending_shutdown_of_non_member_does_not_overlap(tmp_path: Path) -> None
 def test_cancelled_shutdown_passes(tmp_path: Path) -> None:
     result = run(tmp_path, f"ssh {SECOND} shutdown -r", f"ssh {THIRD} shutdown -r", f"ssh {THIRD} shutdown -c")
     assert (result.failures, result.stopped_nodes) == ((), (SECOND,))
+
+
+def test_gate_counts_cancelled_shutdown_as_reached(tmp_path: Path) -> None:
+    result = run(tmp_path, f"ssh {SECOND} shutdown -r +9", f"ssh {SECOND} shutdown -c")
+    path = tmp_path / "job.sh"
+    assert (result.stopped_nodes, check_branches(path, path.read_bytes(), (), [result], None).findings) == ((), ())
+
+
+@with_each_execution_method
+def test_only_root_can_log_in_during_last_five_minutes_before_shutdown(tmp_path: Path, execution_method: str) -> None:
+    address = SPEC.address(THIRD)
+    logins = [f"ops@{THIRD}", f"ops@{address}", f"-l ops {THIRD}", f"{THIRD} -o User=ops"]
+    logins += [f"ops@{FIRST}", f"root@{THIRD}", f"-l root {THIRD}", THIRD]
+    lines = [f"ssh -n ops@{THIRD} sudo shutdown -r +7", f"ssh -n ops@{THIRD} echo in=early", "sleep 125"]
+    lines += [f"ssh -n {login} echo in={index}" for index, login in enumerate(logins)]
+    lines += [f"ssh -n root@{THIRD} shutdown -c", f"ssh -n ops@{THIRD} echo in=cancelled"]
+    result = run(tmp_path, *lines, execution_method=execution_method)
+    assert re.findall(r"in=(\w+)", result.output) == ["early", "4", "5", "6", "7", "cancelled"]
+    assert result.output.count("System is going down") == 4
+
+
+def test_script_loses_quorum_if_its_user_cannot_cancel_shutdowns(tmp_path: Path) -> None:
+    commands = ("shutdown -r +2", "shutdown -c")
+    lines = [f"ssh ops@{node} sudo {command}" for node in (FIRST, THIRD) for command in commands]
+    result = run(tmp_path, *lines, "true")
+    assert result.stopped_nodes == (FIRST, THIRD)
+    assert result.failures
 
 
 def test_shutdown_is_attributed_to_its_line_while_other_command_runs_on_node(tmp_path: Path) -> None:

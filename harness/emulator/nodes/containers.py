@@ -19,7 +19,7 @@ from harness.shell.filesystem import FileTree, Mount, ProcessFiles
 from harness.shell.interpreter import Shell, ShellProgram, Streams
 
 NODE_SHELL_NAMESPACE = "ovnswap-nodes"
-"""A hidden namespace whose pods represent the nodes. The lab's ssh program reaches a node by an exec into them."""
+"""A hidden namespace whose pods represent the nodes. The lab's ssh program runs an exec into ``[USER@]NODE``."""
 REBOOT_REQUIRED_FILE = "/run/reboot-required"
 """The file with which Debian and Ubuntu request a reboot. Each node has it until it reboots."""
 _BOOT_ID_FILE = "/proc/sys/kernel/random/boot_id"
@@ -116,6 +116,17 @@ class Containers:
         """Return the output of an ovn-central container's start script. Other containers have no logs."""
         container = self._cluster.machines.containers.get(pod)
         return list(container.log_lines) if container is not None else []
+
+    def log_in(self, destination: str) -> str:
+        """Return the node of ssh's ``[USER@]NODE``. Raise :class:`NotRunning` if the node rejects the user.
+
+        The default user is root, because the lab runs scripts as root.
+        """
+        user, _, node = destination.rpartition("@")
+        machine = self._cluster.machines.find_by_name(node) or self._cluster.machines.find_by_address(node)
+        if machine is not None and not self._power.can_log_in(machine.name, user or "root"):
+            raise NotRunning("System is going down. Unprivileged users are not permitted to log in anymore.")
+        return node
 
     def node_shell(self, node: str) -> Shell:
         """Return a shell on a node. Raise :class:`NotRunning` with ssh's message if the node is unknown or down."""

@@ -24,6 +24,8 @@ REBOOT_DURATION = 60.0
 MAX_DELAY_MINUTES = 60
 """The longest delay of a shutdown. A run lasts until its last shutdown, so this bounds the time to simulate."""
 _DEFAULT_TIME = "+1"
+_NOLOGIN_SECONDS = 300.0
+"""The time before a shutdown at which systemd creates /run/nologin, so that PAM rejects every user except root."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -90,6 +92,10 @@ class NodePower:
             if fault.kind is FaultKind.NODE_DOWN and node in fault.nodes:
                 return None
         return shutdown
+
+    def can_log_in(self, node: str, user: str) -> bool:
+        shutdown = self.find_pending(node)
+        return user == "root" or shutdown is None or shutdown.due_at - self._cluster.now() > _NOLOGIN_SECONDS
 
     def list_pending(self) -> list[PendingShutdown]:
         return [shutdown for node in self._scheduled if (shutdown := self.find_pending(node)) is not None]

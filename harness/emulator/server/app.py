@@ -556,6 +556,7 @@ class ApiServer(ChangeLog):
         argv = request.query.getall("command", [])
         try:
             if request_target.namespace == NODE_SHELL_NAMESPACE:
+                request_target = request_target._replace(name=self._containers.log_in(request_target.name))
                 shell = self._containers.node_shell(request_target.name)
             else:
                 pod = self.objects.get(request_target.resource, request_target.namespace, request_target.name)

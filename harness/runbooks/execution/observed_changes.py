@@ -166,7 +166,6 @@ class ActionReporter:
         request = self._shutdown_requests.get(shutdown)
         if request is None:  # A background job scheduled it after its request had ended.
             return
-        self.has_stopped_machine = True
         if before.running:
             index = len(self._trace.changes)
             self._report_action(STOP_SERVERS, (shutdown.node,), before)
@@ -199,6 +198,7 @@ class ActionReporter:
         self.has_stopped_machine |= before.is_powered and not after.is_powered
         if (shutdown := self._power.find_pending(node)) is not None:
             self._shutdown_requests.setdefault(shutdown, request)
+            self.has_stopped_machine = True  # The command has run, even if the script cancels the shutdown later.
         if node:
             changes = [*_diff_node(request, node, before, after, is_last=request.number not in self._open)]
         else:

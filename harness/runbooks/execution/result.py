@@ -111,7 +111,7 @@ class ScriptRun:
     missing_programs: tuple[MissingProgram, ...] = ()
     """The programs that the script called, but that the lab could not run."""
     has_stopped_machine: bool = False
-    """Whether one of the script's commands rebooted or powered off a node."""
+    """Whether one of the script's commands rebooted or powered off a node, or scheduled that."""
     evidence: ScriptEvidence | None = field(default=None, repr=False, compare=False)
     """The events from which a failure is attributed. It is large, so a healthy run with a fault does not keep it."""
     output_before_damage: str | None = None

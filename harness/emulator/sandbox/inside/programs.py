@@ -26,6 +26,7 @@ _BOOT_ID, _BOOT_ID_COPY = "/proc/sys/kernel/random/boot_id", "/run/boot_id"
 _REBOOT_REQUIRED = ("/run/reboot-required", "/var/run/reboot-required")
 _UNREACHABLE = 255
 """The exit code with which ssh reports a failed connection."""
+_SSH_USER_SETTING = re.compile(r'(?i)^\s*User[\s=]+"?([^\s"]+)')
 _SSH_OPTIONS = "46AaCKknqTtvXxYyB:b:c:E:e:F:I:i:J:l:m:O:o:p:S:"
 _UNSUPPORTED_SSH_SETTING = re.compile(
     r"(?i)\s*(ForkAfterAuthentication|HostName|LocalCommand|RemoteCommand|SessionType|StdinNull)\b"
@@ -143,13 +144,19 @@ def _decline(program: str, reason: str, code: int) -> NoReturn:
 def parse_ssh_arguments(words: list[str]) -> tuple[set[str], list[str]]:
     """Return the options of ssh, and the destination followed by the command. Options may follow the destination.
 
-    Raise :class:`getopt.GetoptError` for an unsupported option.
+    The destination is ``USER@NODE`` if an option names the user. Raise :class:`getopt.GetoptError` for an unsupported
+    option.
     """
     before, operands = getopt.getopt(words, _SSH_OPTIONS)
     after, command = getopt.getopt(operands[1:], _SSH_OPTIONS)
+    users = [value for option, value in before + after if option == "-l"]
     for option, value in before + after:
         if option == "-o" and _UNSUPPORTED_SSH_SETTING.match(value):
             raise getopt.GetoptError(f"option -o {value} not recognized")
+        if option == "-o":
+            users += _SSH_USER_SETTING.findall(value)
+    if users and operands:
+        operands[0] = f"{users[0]}@{operands[0].rpartition('@')[2]}"
     return {option for option, _ in before + after}, operands[:1] + command
 
 
@@ -170,9 +177,10 @@ def ssh() -> None:
     program, node = os.environ["OVNSWAP_LAB_KUBECTL"] if SPEED else "kubectl", args[0].rpartition("@")[2]
     on_nodes = [program, "exec", "-n", "ovnswap-nodes"]
     if "ANSIBLE_INVENTORY" in os.environ and not REBOOT.fullmatch(" ".join(args[1:])):
+        # Ansible reuses its connection, so a pending shutdown does not lock its user out.
         sys.exit(_run_ansible_task(node, [*on_nodes, node, "--"], " ".join(args[1:])))
     reads = ["-i"] if SPEED or not os.path.samestat(os.fstat(0), os.stat(os.devnull)) else []
-    shell = [*reads, node, "--", "sh", "-c", " ".join(args[1:])] if args[1:] else ["-it", node, "--", "bash"]
+    shell = [*reads, args[0], "--", "sh", "-c", " ".join(args[1:])] if args[1:] else ["-it", args[0], "--", "bash"]
     os.execvp(program, [*on_nodes, *shell])
 
 
