@@ -24,6 +24,7 @@ from harness.cli.suggestions import ARGUMENTS_KEY, add_cluster_arguments
 from harness.errors import ExitCode, OvnswapError, WaitTimeout
 from harness.util import compiled
 from harness.util.signals import block_signals
+from harness.util.timeout import Stuck
 
 INTERNAL_ERROR_EXIT_CODE = 70
 """The exit code for an internal error in ovnswap (EX_SOFTWARE in sysexits.h)."""
@@ -189,6 +190,9 @@ def _report_error(error: BaseException) -> int:
             for line in (f"ovnswap: {prefixes.get(error.exit_code, '')}{message}", *steps):
                 print_message(line)
             return int(error.exit_code)
+        case Stuck():
+            print_message(f"ovnswap: timed out ({error}) -> fix it if it is stuck, or else raise --time-budget")
+            return ExitCode.INCONCLUSIVE
         case click.exceptions.Exit():
             return error.exit_code
         case click.UsageError() if isinstance(error, getattr(click.exceptions, "NoArgsIsHelpError", ())):  # click 8.2+

@@ -22,7 +22,7 @@ from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
 from harness.cli.interrupts import START_TIME_KEY
-from harness.cli.options.budget import depth_option, parse_duration
+from harness.cli.options.budget import depth_option, parse_duration, start_timeout
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
@@ -128,7 +128,12 @@ _options = combine_options(
     ),
     click.option("--jobs", type=click.IntRange(1, 256), help="Number of worker processes. Default: one per CPU."),
     depth_option(Depth.FULL),
-    click.option("--time-budget", metavar="60s", help="Time out after this time (s, m or h), and exit with code 7."),
+    click.option(
+        "--time-budget",
+        metavar="60s",
+        callback=start_timeout,
+        help="Time out after this time (s, m or h), and exit with code 7.",
+    ),
     click.option(
         "--runs",
         type=click.IntRange(1),

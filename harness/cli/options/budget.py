@@ -5,13 +5,17 @@ If the time runs out, the exit code is 7, unless the coverage that ``--at-least`
 
 from __future__ import annotations
 
+import time
+
 import click
 
+from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.common import Decorator
 from harness.errors import BadInput, ExitCode
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
 from harness.util.durations import parse_seconds
+from harness.util.timeout import use_deadline
 
 _DEPTH_HELP = (
     "The fixed list of cases to run. standard injects each fault type at each step, "
@@ -52,6 +56,15 @@ def apply_min_coverage(
     else:
         is_insufficient = COVERAGE_LEVELS.index(coverage) < COVERAGE_LEVELS.index(min_coverage)
     return ExitCode.INCONCLUSIVE if is_insufficient and code is ExitCode.OK else code
+
+
+def start_timeout(context: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
+    """Apply ``--time-budget`` to the user's code. This is the option's callback, so that it covers the import too."""
+    if text and (budget := parse_seconds(text)):
+        started_at = context.meta.get(START_TIME_KEY, time.monotonic())
+        # Only the root context is closed if a later option is invalid.
+        context.find_root().with_resource(use_deadline(started_at + budget))
+    return text
 
 
 def parse_duration(text: str) -> float:

@@ -26,6 +26,7 @@ from harness.procedures.steps import Step
 from harness.procedures.steps.arguments import InvalidStepArgument
 from harness.procedures.steps.base import require_database_directory, set_origin
 from harness.util.shipped import PACKAGE
+from harness.util.timeout import Stuck, interrupt_if_stuck
 
 if TYPE_CHECKING:
     from harness.procedures.membership import PlanOptions
@@ -99,7 +100,7 @@ class PythonProcedure:
             with redirect_stdout(sys.stderr):  # Keep a print() in the user's code out of JSON output.
                 module = sys.modules.get(self.module)
                 if module is None:
-                    with _prepend_import_path(self.directory):
+                    with _prepend_import_path(self.directory), self._end_if_stuck():
                         module = import_module(self.module)
         except (Exception, SystemExit) as error:
             todo = "fix the module, or install what it imports"
@@ -134,7 +135,7 @@ class PythonProcedure:
         """
         arguments = (view, *nodes, options) if self.accepts_options(verb) else (view, *nodes)
         try:
-            with redirect_stdout(sys.stderr):
+            with redirect_stdout(sys.stderr), self._end_if_stuck():
                 result = self.load()(*arguments)
         except OvnswapError:
             raise
@@ -159,6 +160,14 @@ class PythonProcedure:
             why = error.seen if isinstance(error, OvnswapError) else self._describe_exception(error)
             todo = f"{error.todo}; {HOW_TO_PAGE}" if isinstance(error, StepFailed) else HOW_TO_PAGE
             raise ProcedureError(f"{self} returned an invalid plan", why=why, todo=todo) from error
+
+    @contextmanager
+    def _end_if_stuck(self) -> Iterator[None]:
+        try:
+            with interrupt_if_stuck():
+                yield
+        except Stuck as stuck:
+            raise Stuck(f"{self} was still running{self._describe_location(stuck)}") from None
 
     def _describe_exception(self, error: BaseException) -> str:
         """Format an exception as one line, with the innermost location in the user's code."""

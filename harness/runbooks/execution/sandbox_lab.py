@@ -29,6 +29,7 @@ from harness.runbooks.player import MAX_OUTPUT_BYTES
 from harness.tape import Tape
 from harness.util import extras
 from harness.util.files import read_tail
+from harness.util.timeout import Stuck, find_stuck_time
 
 if TYPE_CHECKING:
     from harness.emulator.server.app import ApiServer
@@ -149,7 +150,10 @@ def build_inventory(spec: ClusterSpec) -> str:
 
 
 def run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Callable[[], bool]) -> int | None:
-    """Run the program and return its exit code, or None if it times out or ``should_stop`` returns true first."""
+    """Run the program and return its exit code, or None if it times out or ``should_stop`` returns true first.
+
+    Raise :class:`Stuck` if the program outlasts the timeout of the whole command.
+    """
     options = [*program.mount_options(lab.folder), "--setenv", "OVNSWAP_LAB_HERE", program.current_node]
     options += ["--setenv", "OVNSWAP_LAB_DIRECTORY", lab.cluster.spec.directory]
     (fault_marker := lab.folder / "hurt").touch()
@@ -157,8 +161,15 @@ def run_in_sandbox(lab: SandboxLab, program: PreparedProgram, should_stop: Calla
     with (lab.folder / "output").open("wb") as output:
         with bubblewrap.open_sandbox(lab.folder, program.command, options, output.fileno()) as box:
             lab.start_sandbox(box)
-            until = time.monotonic() + MAX_WALL_CLOCK_SECONDS
+            until, stuck_at = time.monotonic() + MAX_WALL_CLOCK_SECONDS, find_stuck_time()
             while (code := box.process.poll()) is None and not should_stop() and time.monotonic() < until:
+                if time.monotonic() >= stuck_at:
+                    raise Stuck(f"{program.path} was still running{_describe_progress(lab)}")
                 time.sleep(0.02)
         lab.sandboxes.clear()
     return code
+
+
+def _describe_progress(lab: SandboxLab) -> str:
+    lines = lab.read_output().strip().splitlines()
+    return f" after it printed {lines[-1][:120]!r}" if lines else ", and had printed nothing"

@@ -1,0 +1,98 @@
+"""Tests that ``--time-budget`` ends a user's function or program that never returns."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from harness.emulator.sandbox import bubblewrap
+from harness.errors import ExitCode
+from harness.runbooks.execution import sandbox_lab
+from harness.util import timeout
+from tests.support.cli import ovnswap
+
+pytestmark = pytest.mark.slow
+
+EXPIRED = ("--time-budget", "0.001s", "--jobs", "1")
+REHEARSE = ("rehearse", "waiting:remove", "kube-ovn-control-plane2")
+BLOCKED_FUNCTION = "import signal\n\n\ndef remove(view, name):\n    signal.pause()\n"
+BLOCKED_IMPORT = "import signal\n\nsignal.pause()\n"
+RETRY_LOOP = """\
+import signal
+
+
+def remove(view, name):
+    while True:
+        try:
+            signal.pause()
+        except:
+            signal.pause()
+"""
+SPINNING_PROGRAM = """\
+#!/usr/bin/env python3
+import subprocess
+
+subprocess.run(["kubectl", "label", "node", "kube-ovn-control-plane2", "kube-ovn/role-"])
+while True:
+    pass
+"""
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    yield
+    sys.modules.pop("waiting", None)
+
+
+@pytest.mark.parametrize(
+    ("command", "source", "line"),
+    [
+        pytest.param(REHEARSE, BLOCKED_FUNCTION, 5, id="rehearse"),
+        pytest.param((*REHEARSE, "--no-faults"), RETRY_LOOP, 9, id="retry loop"),
+        pytest.param(REHEARSE, BLOCKED_IMPORT, 3, id="import"),
+    ],
+)
+def test_timeout_names_line_of_stuck_function(
+    monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...], source: str, line: int
+) -> None:
+    monkeypatch.setattr(timeout, "STUCK_SECONDS", 1.0)
+    Path("waiting.py").write_text(source)
+    handler = signal.getsignal(signal.SIGALRM)
+    result = ovnswap(*command, *EXPIRED)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert f"waiting:remove was still running at waiting.py:{line}" in result.stderr
+    assert signal.getsignal(signal.SIGALRM) == handler
+
+
+def test_function_that_returns_still_gets_partial_report_after_timeout() -> None:
+    Path("waiting.py").write_text("from harness.procedures.guarded import remove\n")
+    result = ovnswap(*REHEARSE, *EXPIRED)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert result.stdout.startswith("verdict: incomplete")
+
+
+@pytest.mark.parametrize("command", [("rehearse", "spin.py", "--as-is", "--no-faults")])
+def test_timeout_ends_process_of_stuck_program(monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]) -> None:
+    if reason := sandbox_lab.sandbox_unavailable_reason():
+        pytest.skip(reason)
+    monkeypatch.setattr(timeout, "STUCK_SECONDS", 0.5)
+    sandboxes: list[bubblewrap.Sandbox] = []
+    start = sandbox_lab.SandboxLab.start_sandbox
+
+    def record(lab: sandbox_lab.SandboxLab, sandbox: bubblewrap.Sandbox) -> None:
+        sandboxes.append(sandbox)
+        start(lab, sandbox)
+
+    monkeypatch.setattr(sandbox_lab.SandboxLab, "start_sandbox", record)
+    Path("spin.py").write_text(SPINNING_PROGRAM)
+    result = ovnswap(*command, *EXPIRED)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert "spin.py was still running" in result.stderr
+    assert sandboxes
+    assert all(sandbox.process.poll() is not None for sandbox in sandboxes)
