@@ -48,6 +48,7 @@ from harness.gate.script_evaluation import (
 from harness.gate.script_nodes import check_initial_faults, discover_cluster
 from harness.gate.subject import KUBECTL_SECONDS, Subject
 from harness.procedures import steps
+from harness.procedures.plan import API_VERSION
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault, Position
@@ -569,7 +570,8 @@ def run_script_once(script: Script, case: Case, replay_arguments: ReplayArgument
         code = ExitCode.FAILED
     if form == "json":
         summary = replace(summary, explanation=explain_script_failure(result))
-        data = summary_data(summary, replay_arguments) | {"stubs": [stub.as_dict() for stub in script.stubs]}
+        data = {"apiVersion": API_VERSION, "kind": "RehearsalRun", **summary_data(summary, replay_arguments)}
+        data["stubs"] = [stub.as_dict() for stub in script.stubs]
         return dump(data | _serialize_skipped([result]) | serialize_uncopied(case.spec)), code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
     report += _format_known_issue(result)

@@ -251,3 +251,10 @@ def test_json_of_single_run_has_api_version_and_kind() -> None:
     result = ovnswap("rehearse", "remove", "kube-ovn-control-plane3", "--no-faults", "-o", "json")
     report = json.loads(result.stdout)
     assert (report["apiVersion"], report["kind"]) == ("ovnswap/v1", "RehearsalRun")
+
+
+def test_json_of_single_run_of_script_has_api_version_and_kind(tmp_path: Path) -> None:
+    script = tmp_path / "mark.sh"
+    script.write_text("kubectl annotate deployment ovn-central -n kube-system reviewed=yes\n")
+    report = json.loads(ovnswap("rehearse", str(script), "--as-is", "--no-faults", "-o", "json").stdout)
+    assert (report["apiVersion"], report["kind"], report["ends"]) == ("ovnswap/v1", "RehearsalRun", "done")
