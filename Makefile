@@ -60,7 +60,7 @@ bench: setup ## run the benchmarks
 compiled: venv ## compile the simulator with mypyc into .make/compiled, for faster rehearsals
 	@ci/check.sh compiled
 
-gate: setup ## gate the built-in procedures, and score the gate on their mutants (BUDGET=60s for each)
+gate: setup ## gate the built-in procedures, and score the gate on their mutants (DEPTH=quick)
 	@ci/check.sh gate
 
 mutants: setup ## measure the gate's mutation score, and record what killed each mutant (OF="guarded:add ...")

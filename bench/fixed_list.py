@@ -1,4 +1,4 @@
-"""Compare the gate's fixed list for pull requests with a timed search, on procedures with and without a bug.
+"""Measure the verdicts and the cost of the gate's depths, on procedures with and without a bug.
 
 Each version is gated against the correct one, on the shards of the workflow from ``ovnswap init``, until a shard does
 not pass. Run ``python -m bench.fixed_list``.
@@ -18,10 +18,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from bench.pairs import ROOT, load_pairs
+from harness.rehearsal.depth import Depth
 
 DATA_DIR = ROOT / "tests" / "data"
 SHARD_COUNT = 4
-MODES = {"fixed": ["--pull-request"], "timed": ["--time-budget", "12m", "--at-least", "first-round"]}
 COMMON_OPTIONS = ["--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--jobs", "1", "--replays", "0", "-o", "json"]
 
 
@@ -68,18 +68,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="Run only the pairs whose names contain one of these strings.")
     parser.add_argument("--version", choices=("twin", "correct"), default="twin")
-    parser.add_argument("--mode", choices=MODES, action="append", help="Default: both.")
+    parser.add_argument("--depth", choices=list(Depth), action="append", help="Default: standard.")
     parser.add_argument("--shards", type=int, default=SHARD_COUNT, help="Run only this many of the four shards.")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as root:
         for name, arguments in write_projects(Path(root), is_twin=options.version == "twin"):
             if options.names and not any(text in name for text in options.names):
                 continue
-            for mode in options.mode or MODES:
+            for depth in options.depth or [Depth.STANDARD]:
                 for shard in range(1, options.shards + 1):
-                    selection = [*MODES[mode], "--shard", f"{shard}/{SHARD_COUNT}"]
+                    selection = ["--depth", depth, "--shard", f"{shard}/{SHARD_COUNT}"]
                     code, description = run_shard(Path(root, name), [*selection, *arguments])
-                    print(f"{name:40} {mode} shard {shard}: exit {code}, {description}", flush=True)
+                    print(f"{name:40} {depth} shard {shard}: exit {code}, {description}", flush=True)
                     if code:
                         break
 

@@ -187,7 +187,7 @@ nightly_compiled() {
 }
 
 nightly_gate() {
-  stage "gate of the built-in procedures" .venv/bin/ovnswap gate guarded --time-budget all --runs "${GATE_RUNS:-600}" \
+  stage "gate of the built-in procedures" .venv/bin/ovnswap gate guarded --depth full --runs "${GATE_RUNS:-600}" \
     --corpus scenarios/corpus --replays 0 --report $REPORTS/gate
 }
 
@@ -197,7 +197,7 @@ nightly_first_round() {
   release=$(python -c 'from harness.cluster.spec import TODAY; print(TODAY.kube_ovn)') || exit
   for verb in remove add replace; do
     stage "first round of guarded:$verb" .venv/bin/ovnswap gate "guarded:$verb" --members 3 --kube-ovn "$release" \
-      --kubernetes 1.34 --at-least first-round --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
+      --kubernetes 1.34 --depth standard --time-budget "${FIRST_ROUND_BUDGET:-45m}" --replays 0 \
       --report "$REPORTS/first-round-$verb"
   done
 }
@@ -391,12 +391,11 @@ conformance() {
   [ "${N:-20}" = 0 ] || stage "random scripts" python -m tests.support.conformance.differential "${N:-20}" "${FIRST:-0}"
 }
 
-# Gate the built-in procedures, and count the mutants that the gate finds. BUDGET is the time per procedure.
+# Gate the built-in procedures, and count the mutants that the gate finds. DEPTH is the gate's --depth.
 gate() {
   ! has cc || compiled
-  stage "gate" .venv/bin/ovnswap gate guarded --time-budget "${BUDGET:-60s}" \
-    --corpus scenarios/corpus --report $REPORTS/gate
-  stage "mutants" .venv/bin/ovnswap gate guarded --mutants --against guarded --time-budget "${BUDGET:-300s}"
+  stage "gate" .venv/bin/ovnswap gate guarded --depth "${DEPTH:-quick}" --corpus scenarios/corpus --report $REPORTS/gate
+  stage "mutants" .venv/bin/ovnswap gate guarded --mutants --against guarded
   stage "every recorded kill" python -m pytest -q tests/search_quality/test_recorded_mutants.py
 }
 

@@ -39,7 +39,7 @@ jobs:
   gate: # Gate the built-in procedures.
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    # Each shard needs a quarter of the first round, so the budget is also enough on a slow runner.
+    # Each shard needs a quarter of the standard list, so the timeout is also enough on a slow runner.
     strategy:
       fail-fast: false
       matrix: {shard: [1, 2, 3, 4]}
@@ -50,7 +50,7 @@ jobs:
         with: {python-version: "3.12"}
       - run: make venv
       - run: >-
-          .venv/bin/ovnswap gate guarded --time-budget 24m --share-budget --at-least first-round --corpus scenarios/corpus
+          .venv/bin/ovnswap gate guarded --time-budget 30m --corpus scenarios/corpus
           --shard "$SHARD" --replays 0 --report gate-report -o github
       - if: always()
         uses: actions/upload-artifact@v7

@@ -1,7 +1,7 @@
 """Measure the CPU time from the start of ``ovnswap gate`` to its first failed run, for each procedure in ``bugs.py``.
 
 Run ``python -m bench.first_failure [--half tuning|unseen] [--checkout DIR] [--budget SECONDS] [NAME...]``. The gate has
-its default options and one process. Its default budget of 60 s on two cores corresponds to 120 CPU seconds.
+its default options and one process. The budget is its timeout in CPU seconds.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Run ``ovnswap gate`` in this process until its first failed run, and print the CPU time and the stage as JSON.
 
-The gate's clock is replaced with the CPU time, so that other work on the machine does not change which cases run. This
+The gate's clock is replaced with the CPU time, so that other work on the machine does not cause a timeout. This
 file is executed with another checkout in PYTHONPATH, so it must not import from ``bench``.
 """
 

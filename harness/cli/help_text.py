@@ -34,7 +34,7 @@ EXAMPLES = {
     "backup": ("--context prod --backups /var/backups/ovn", "--context prod --backups /var/backups/ovn --keep 7"),
     "convert": ("ovnnb_db.db nb.backup", "nb.backup repaired.backup --drop-overwritten"),
     "lint": ("replace-node.md", "replace-node.sh cluster.txt -o sarif -f lint.sarif"),
-    "gate": ("replace-node.sh cluster.txt", "runbooks.ours:replace --at-least first-round --time-budget 10m"),
+    "gate": ("replace-node.sh cluster.txt", "runbooks.ours:replace --depth quick"),
     "init": ("", "ovn-maintenance"),
     "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }
@@ -51,7 +51,7 @@ SHORT_HELP_OPTIONS = {
     "resume": "--reconcile --step --until --yes",
     "abort": "--rollback --yes",
     "lint": "--node --verb --strict --output",
-    "gate": "--against --pull-request --members --time-budget --at-least --runs --faults --replays --report --verbose",
+    "gate": "--against --members --depth --time-budget --runs --faults --replays --report --verbose",
     "lab": "--members --speed --game-day --report",
 }
 """The options that ``-h`` shows in addition to the common ones. Commands that are not listed show all options."""

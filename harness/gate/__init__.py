@@ -1,7 +1,7 @@
 """The CI verdict on a procedure, runbook or script (``ovnswap gate``).
 
 The procedure, runbook or script under test is called the subject. The gate lints it, then runs it on simulated clusters
-within a time budget. The runs are grouped into stages, such as runs without faults and runs with one fault.
+with a fixed list of cases. The runs are grouped into stages, such as the runs with one fault.
 :mod:`harness.runbooks` does the reading and linting, and ``mutation`` measures whether the gate detects injected
 bugs.
 

@@ -1,4 +1,4 @@
-"""Run the gate's test cases for one procedure within a time budget, and produce a verdict."""
+"""Run the gate's test cases for one procedure, and produce a verdict."""
 
 from __future__ import annotations
 
@@ -69,6 +69,8 @@ def _gate_plan(
     subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
 ) -> GateResult:
     started_at = settings.clock()
+    if baseline is not None:
+        settings = settings.for_comparison()
     candidates = list_candidate_profiles(settings.all_profiles)
     deciding = select_export_profiles(subject, settings.profiles, candidates)
     others = select_export_profiles(subject, settings.other_profiles, candidates)
@@ -76,16 +78,11 @@ def _gate_plan(
     settings = replace(settings, profiles=deciding, other_profiles=others)
     applicable, skipped = select_applicable_clusters(subject, settings.profiles)
     changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
-    changed_steps = {variant: change.changed_steps for variant, change in changes.items()}
-    if settings.pull_request is not None:
-        changed_steps = {}  # The cases must not depend on the base.
     base = None if baseline is None else BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
-    stages = build_plan_stages(
-        subject, applicable, settings.corpus, settings.profiles, changed_steps, settings.selection
-    )
+    stages = build_plan_stages(subject, applicable, settings.corpus, settings.profiles, settings.selection)
     runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb), base=base)
     if subject.verb != PlanVerb.RECOVER:
-        should_stop, pool = partial(settings.is_expired, started_at), settings.pool
+        should_stop, pool = settings.is_expired, settings.pool
         on_others = [replace(applicable[0], versions=versions) for versions in others]
         on_others, skipped_releases = partition_clusters(subject, on_others)
         skipped = [*skipped_releases, *skipped]  # The text report shows only the first few.
@@ -204,4 +201,6 @@ def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
 
 def replay_on_real_servers(failure: FailureMode, settings: GateSettings, case: Case) -> FailureMode:
     """Replay ``case`` on real servers. See :func:`harness.gate.real_replay.replay_failure`."""
-    return replay_failure(failure, case, settings.time_scale, settings.budget, settings.should_stop)
+    if settings.is_expired() and not settings.should_stop():
+        return replace(failure, replay_skip_reason="not run on real servers: the time budget ran out")
+    return replay_failure(failure, case, settings.time_scale, settings.should_stop)

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
-from enum import IntEnum, auto
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -22,15 +21,6 @@ INTERRUPTION = "operator-dies"
 _COMMAND_FAULTS = tuple(fault.name for fault in COMMAND_FAULTS)
 _INTERVALS = {GateOrder.EARLY: 1, GateOrder.BEFORE_STOP: 3, GateOrder.NORMAL: 3, GateOrder.LATE: 8}
 """How rarely a fault type is tried early."""
-
-
-class Priority(IntEnum):
-    """The groups of single faults, in the order in which they run."""
-
-    CHANGED_STEP = auto()
-    INTERRUPTION = auto()
-    BEFORE_STOP = auto()
-    OTHER = auto()
 
 
 class FaultSite(NamedTuple):
@@ -47,10 +37,8 @@ class FaultSite(NamedTuple):
     stop: int = 0
 
 
-def order_faults(
-    sites: Mapping[PlannedFault, FaultSite], changed_steps: Collection[int] = (), salt: str = ""
-) -> dict[PlannedFault, Priority]:
-    """Return the faults in ``sites`` in order, each with its group. ``salt`` varies the order within the groups."""
+def order_faults(sites: Mapping[PlannedFault, FaultSite], salt: str = "") -> dict[PlannedFault, bool]:
+    """Return the faults in ``sites`` in order, and for each whether it is revealing. ``salt`` varies the order."""
 
     def rank_in_step(fault: PlannedFault) -> tuple[bool, bool, int]:
         is_preferred = fault.position is (Position.TOLERANCE if fault.node else Position.DURING)
@@ -58,30 +46,20 @@ def order_faults(
 
     faults = sorted(sites, key=rank_in_step)
     effective = [fault for fault in faults if sites[fault].is_effective]
-    at_changes = (fault for fault in faults if fault.step in changed_steps)
     interruptions = (fault for fault in faults if fault.fault_name == INTERRUPTION)
     before_stops = (fault for fault in effective if sites[fault].stop and _get_order(fault) is GateOrder.BEFORE_STOP)
     lasting = (fault for fault in effective if fault.fault_name == "node-loss" or _is_slow_from_start(fault))
-    groups = {
-        Priority.CHANGED_STEP: _alternate_types(_keep_first(at_changes, lambda fault: (fault.step, fault.fault_name))),
-        Priority.INTERRUPTION: _alternate_types(
-            [
-                *_put_new_first(_keep_first(interruptions, lambda fault: fault.step), lambda fault: sites[fault].state),
-                *(fault for fault in faults if fault.fault_name in _COMMAND_FAULTS),
-            ]
-        ),
-        Priority.BEFORE_STOP: _alternate_types(
-            [
-                *_keep_first(before_stops, lambda fault: (sites[fault].stop, fault.fault_name)),
-                *_keep_first(lasting, lambda fault: (sites[fault].state, fault.fault_name, fault.node)),
-            ]
-        ),
-        Priority.OTHER: _order_by_novelty(faults, sites),
-    }
-    ordered: dict[PlannedFault, Priority] = {}
-    for priority, group in groups.items():
-        for fault in group:
-            ordered.setdefault(fault, priority)
+    failures_of_operator = [
+        *_put_new_first(_keep_first(interruptions, lambda fault: fault.step), lambda fault: sites[fault].state),
+        *(fault for fault in faults if fault.fault_name in _COMMAND_FAULTS),
+    ]
+    failures_of_members = [
+        *_keep_first(before_stops, lambda fault: (sites[fault].stop, fault.fault_name)),
+        *_keep_first(lasting, lambda fault: (sites[fault].state, fault.fault_name, fault.node)),
+    ]
+    ordered = dict.fromkeys([*_alternate_types(failures_of_operator), *_alternate_types(failures_of_members)], True)
+    for fault in _order_by_novelty(faults, sites):
+        ordered.setdefault(fault, False)
     return ordered
 
 

@@ -29,13 +29,11 @@ MAX_REPLAY_SLOWDOWN = 1.5
 """The time limit of a replay on real servers, as a multiple of the duration that the simulation predicts."""
 
 
-def replay_failure(
-    failure: FailureMode, case: Case, time_scale: float, budget: float | None, stop: Callable[[], bool]
-) -> FailureMode:
+def replay_failure(failure: FailureMode, case: Case, time_scale: float, stop: Callable[[], bool]) -> FailureMode:
     """Run ``case`` on real servers, and return the simulated failure ``failure`` with the replay's result added.
 
-    If the replay has no result, the reason is added instead. If the gate has a time ``budget``, a replay that takes
-    much longer than expected is stopped.
+    If the replay has no result, the reason is added instead. A replay that takes much longer than expected is
+    stopped.
     """
     if reason := executors.unavailable_reason("ovsdb"):
         return replace(failure, replay_skip_reason=f"not run on real servers: {reason}")
@@ -44,12 +42,12 @@ def replay_failure(
     simulated = failure.simulated_recording or single_run.run_recorded(failure.shortest_run.case)[1]
     failure = replace(failure, simulated_recording=simulated)
     expected = (simulated.ended - simulated.started) * time_scale
-    seconds = None if budget is None else max(MIN_REPLAY_SECONDS, MAX_REPLAY_SLOWDOWN * expected)
+    seconds = max(MIN_REPLAY_SECONDS, MAX_REPLAY_SLOWDOWN * expected)
     try:
         with _time_limit(stop, seconds), allow_interruption():
             real, recording = single_run.run_recorded(translate_to_backend(case, "ovsdb"), "ovsdb")
     except Halted:
-        if stop() or seconds is None:
+        if stop():
             return replace(failure, replay_skip_reason="not run on real servers: interrupted")
         return replace(
             failure, replay_skip_reason=f"on real servers: inconclusive: the replay timed out after {seconds:.0f} s"
@@ -62,9 +60,9 @@ def replay_failure(
 
 
 @contextmanager
-def _time_limit(stop: Callable[[], bool], seconds: float | None) -> Iterator[None]:
+def _time_limit(stop: Callable[[], bool], seconds: float) -> Iterator[None]:
     # The deadline relies on a SIGALRM handler, which is installed only if `stop` is the command line's StopFlag.
-    if seconds is None or not isinstance(stop, StopFlag):
+    if not isinstance(stop, StopFlag):
         yield
         return
     stop.set_deadline(time.monotonic() + seconds)

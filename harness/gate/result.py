@@ -20,7 +20,7 @@ from harness.gate.lint_findings import demote_guesses, select_errors
 from harness.gate.releases import OtherReleaseRun
 from harness.gate.settings import ALL_CASES, CaseSelection
 from harness.gate.subject import Subject
-from harness.rehearsal.receipt import COVERAGE_LEVELS, LESS, coverage_extent
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import SkippedHandovers, describe_failure, failure_key
 from harness.rehearsal.verdict import Verdict
@@ -121,18 +121,14 @@ class StageResult:
 
 @dataclass(frozen=True, slots=True)
 class PullRequestResult:
-    """The facts that only ``--pull-request`` needs.
+    """The facts that only the gate of a changed or new procedure needs.
 
     Attributes:
         cases_digest: A fingerprint of the cases that ran.
-        uses_fixed_list: Whether the standard list was selected, instead of a number of runs or all cases.
-        has_missing_runs: Whether a case or its run on the base has no result, for example after a timeout.
         has_lost_writes: Whether a run that is not exempt lost writes.
     """
 
     cases_digest: str
-    uses_fixed_list: bool
-    has_missing_runs: bool
     has_lost_writes: bool
 
 
@@ -190,8 +186,9 @@ class GateResult:
     """The program's commands that the lab could not execute."""
     helm_assumptions: tuple[Assumption, ...] = field(default=(), kw_only=True)
     """The assumptions under which the lab simulated the program's Helm upgrades."""
-    min_coverage: str | None = None
-    """The minimum coverage level required to pass."""
+    depth: Depth = Depth.STANDARD
+    has_missing_runs: bool = False
+    """Whether a selected case or its run on the base has no result, for example after a timeout."""
     coverage: tuple[int, int] = (0, 0)
     """The numbers of tested and of possible (fault kind, step) combinations. A fault without effect does not count."""
     execution_method: str = ""
@@ -207,7 +204,7 @@ class GateResult:
     exposures: tuple[ClusterExposure, ...] = ()
     """The steps of a plan during which a single failure costs quorum, for each cluster size that has such steps."""
     tested_variant_count: int = 0
-    """The number of clusters that had at least one run. A small budget may not reach all ``variants``."""
+    """The number of clusters that had at least one run. A short list may not reach all ``variants``."""
     unexecuted_export: str = ""
     """The reason why only the steps of an export were tested instead of its text, or ""."""
     tested_releases: tuple[str, ...] = ()
@@ -258,7 +255,7 @@ class GateResult:
     @property
     def is_sample(self) -> bool:
         """Whether the gate passed without testing every fault type at every step."""
-        return self.verdict == PASSED and (self.coverage_level == LESS or self.selection != ALL_CASES)
+        return self.verdict == PASSED and (not self.has_first_round or self.selection != ALL_CASES)
 
     @property
     def has_unaccepted_waiver(self) -> bool:
@@ -276,14 +273,10 @@ class GateResult:
         return f"--accept-stall waives quorum loss and write stalls (P1, P2, L2) in {steps}"
 
     @property
-    def coverage_level(self) -> str:
-        """The extent of the fault testing, as one of :data:`harness.rehearsal.receipt.COVERAGE_LEVELS`.
-
-        The levels distinguish whether all planned runs were done, at least each fault type at each step, or less.
-        """
-        if self.pull_request is not None and self.pull_request.uses_fixed_list:
-            return coverage_extent(*self.coverage, "the list for pull requests has ended")
-        return coverage_extent(*self.coverage, self.incomplete_reason)
+    def has_first_round(self) -> bool:
+        """Whether each selected fault type was tested at each step."""
+        tested, combinations = self.coverage
+        return 0 < combinations <= tested
 
     @property
     def errors(self) -> tuple[LintFinding, ...]:
@@ -338,7 +331,7 @@ class GateResult:
             return reason
         if self.is_interrupted:
             return "the gate was interrupted"
-        if self.pull_request is not None and self.pull_request.has_missing_runs:
+        if self.has_missing_runs:
             return f"the gate stopped after {count_noun(self.runs, 'run')}, because {self.incomplete_reason}"
         if not self.runs and (self.inherited_gaps or self.approved_gaps):
             return ""  # The accepted gap is the reason why nothing ran.
@@ -367,9 +360,6 @@ class GateResult:
             return f"every run with a fault is exempt{advice}"
         if self.baseline_name and not self.compared_runs:
             return f"the baseline ran none of the same cases{advice}"
-        if self.min_coverage and COVERAGE_LEVELS.index(self.coverage_level) < COVERAGE_LEVELS.index(self.min_coverage):
-            cells = " ({:,} of {:,} combinations of fault and step)".format(*self.coverage) if self.coverage[1] else ""
-            return f"coverage is below --at-least {self.min_coverage}{cells}; raise --time-budget or --runs"
         return ""
 
     @property

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -31,7 +31,7 @@ from harness.gate.branches import check_branches
 from harness.gate.cluster_matrix import ClusterVariant, explain_untested_hazards, list_observed_hazards
 from harness.gate.engine import name_ovs_bugs, replay_on_real_servers
 from harness.gate.exposure import find_exposures
-from harness.gate.fault_order import Priority, describe_script_sites, order_faults
+from harness.gate.fault_order import describe_script_sites, order_faults
 from harness.gate.lint_findings import drop_executed_lines
 from harness.gate.result import FAILED, FailureMode, GateResult
 from harness.gate.script_campaign import (
@@ -88,15 +88,17 @@ def gate_program(
 
     ``baseline`` is a program to compare with. Raise :class:`BadInput` if either one cannot run here or changes nothing.
     """
+    if baseline is not None:
+        settings = settings.for_comparison()
     script = Script(Path(subject.file), subject.arguments, subject.data)
     inferred = infer_program_lab(subject, notify)
     first, *further = _generate_fault_free_cases(subject, inferred, settings.profiles)
     first_case = first.case
-    runner, share = _ScriptRunner(subject, script, first_case, settings, notify), 0.25 if settings.runs else 1.0
+    runner = _ScriptRunner(subject, script, first_case, settings, notify)
     script = runner.script
     script_campaign.require_lab_dependencies(subject, runner.first)
     hazards = list(_generate_hazard_cases(subject, runner.first, first))
-    fault_free = [first, *hazards, *further]  # The hazards come early, so that a short time budget includes them.
+    fault_free = [first, *hazards, *further]
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
     run_baseline = None
     if baseline is not None:
@@ -109,12 +111,12 @@ def gate_program(
         )
         runner.base = BaseRuns(subject, baseline, run_baseline, settings)
     difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first, script.path)
-    faults = partial(runner.generate_fault_cases, [first], difference.changed_steps)
+    faults = partial(runner.generate_fault_cases, [first])
     result = runner.run_stages(
         on_progress,
         other_releases,
-        GateStage("calm", share, "without faults", lambda: iter(fault_free)),
-        GateStage("faults", 1 - share, "with one fault at a change", faults),
+        GateStage("calm", "without faults", lambda: iter(fault_free)),
+        GateStage("faults", "with one fault at a change", faults),
     )
     if settings.should_stop():
         return result
@@ -210,6 +212,8 @@ def gate_runbook(
     The runbook is tested with and without faults on every test cluster that it applies to. ``baseline`` is a plan
     or a parsed runbook to compare with. Raise :class:`BadInput` if the runbook changes nothing.
     """
+    if baseline is not None:
+        settings = settings.for_comparison()
     shapes, skipped = select_applicable_clusters(subject, settings.profiles)
     script = Script.from_procedure(Path(subject.file), subject.data, subject.verb)
     # Start with one cluster for each combination of versions, so that the first faults cover all of them.
@@ -218,21 +222,15 @@ def gate_runbook(
     fault_free = [StageCase("calm", shape, _to_script_case(subject.case(shape))) for shape in shapes]
     runner = _ScriptRunner(subject, script, fault_free[0].case, settings, notify)
     lines = [written.line for written in subject.to_runbook(shapes[0])[0].steps]
-    difference, changed = StepChanges(), list[int]()
+    difference = StepChanges()
     if baseline is not None and baseline.is_plan:  # A plan has no commands to compare, only steps.
         runner.base = BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
-        changes = compare_steps_by_cluster(subject, baseline, shapes)
-        difference = merge_step_changes(changes.values())
-        changed = [
-            runner.change_at(PlannedFault(step, Position.DURING, ""), lines)
-            for step in changes.get(shapes[0], StepChanges()).changed_steps
-        ]
+        difference = merge_step_changes(compare_steps_by_cluster(subject, baseline, shapes).values())
     elif baseline is not None:
         run_baseline = RunbookBaseline(baseline, runner.find_run)
         runner.base = BaseRuns(subject, baseline, run_baseline, settings)
         cases = [stage_case.case for stage_case in fault_free]
         difference = run_baseline.compare_changes(cases, script.path, settings.should_stop)
-        changed = list(difference.changed_steps)
 
     def corpus() -> Iterator[StageCase]:
         scenarios = corpus_stage.known_scenarios(settings.corpus, subject.verb)
@@ -267,11 +265,11 @@ def gate_runbook(
         replace(stage_case, case=replace(stage_case.case, pace=KUBECTL_SECONDS)) for stage_case in fault_free
     ]
     stages = build_stages(
-        # An operator's pauses can hide a missing wait, so a short budget must also reach the runs without them.
+        # An operator's pauses can hide a missing wait, so a short list must also reach the runs without them.
         lambda: chain.from_iterable(zip(fault_free, without_pauses, strict=True)),
         corpus,
         schedules,
-        lambda: runner.generate_fault_cases(fault_free, changed),
+        lambda: runner.generate_fault_cases(fault_free),
         pairs,
         settings.corpus,
     )
@@ -312,8 +310,6 @@ class _ScriptRunner:
             self.script, self.first, self._bash_check = script.run_checked(case, settings.should_stop)
         else:
             self.script, self.first, self._bash_check = script, script.run(case, settings.should_stop), None
-        if self._bash_check is not None:
-            self._started_at += self._bash_check.seconds  # The check does not use up the budget.
         if not settings.should_stop():
             script_campaign.require_changes(script.path, self.first)
         notify(f"fault-free run: {script_campaign.summarize_run(self.first)}")
@@ -330,16 +326,11 @@ class _ScriptRunner:
             self._uncounted_results[case] = self.script.run(case, self._settings.should_stop)
         return self._uncounted_results[case]
 
-    def generate_fault_cases(
-        self, fault_free_cases: Sequence[StageCase], changed: Collection[int] = ()
-    ) -> Iterator[StageCase]:
+    def generate_fault_cases(self, fault_free_cases: Sequence[StageCase]) -> Iterator[StageCase]:
         """Yield a test case for each combination of fault, cluster change made by the script, and cluster size.
 
         The clusters are taken from ``fault_free_cases``. If several have the same size, the cases rotate among them.
-        ``changed`` has the numbers of the changes that differ from the baseline, which are tested first.
         """
-        if self._settings.pull_request is not None:
-            changed = ()  # The cases must not depend on the base.
         changes, sizes = (
             len(self.first.changes),
             dict.fromkeys(stage_case.variant.members for stage_case in fault_free_cases),
@@ -357,8 +348,8 @@ class _ScriptRunner:
             )
         ]
         count, first = len({(fault.step, fault.fault_name) for fault in planned_faults}), fault_free_cases[0]
-        ordered = order_faults(describe_script_sites(planned_faults, at_lowest), changed)
-        # A member that is already down exposes a script without health checks, so even the smallest budget tries that.
+        ordered = order_faults(describe_script_sites(planned_faults, at_lowest))
+        # A member that is already down exposes a script without health checks, so even the shortest list tries that.
         opening = [fault for fault in planned_faults[:2] if not fault.step and fault.fault_name == "node-loss"]
         for fault in dict.fromkeys([*opening, *ordered]):
             for stage_case in map(next, turns):
@@ -376,15 +367,7 @@ class _ScriptRunner:
                     case = replace(
                         case, planned_faults=(PlannedFault(fault.step, Position.DURING, fault.fault_name, node),)
                     )
-                yield StageCase(
-                    "faults",
-                    variant,
-                    case,
-                    fault_step_combinations=count,
-                    is_at_changed_step=fault.step in changed,
-                    is_opening=fault in opening,
-                    is_revealing=ordered[fault] is not Priority.OTHER,
-                )
+                yield StageCase("faults", variant, case, count, is_revealing=ordered[fault])
 
     def compare_with_base(self, result: GateResult, difference: StepChanges) -> None:
         """Add the comparison with the baseline, if any, to ``result``. Call this after :meth:`run_stages`."""
@@ -513,14 +496,13 @@ class _ScriptRunner:
 
     def _summaries(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
         settings = self._settings
-        until = self._started_at + (settings.budget or inf) if settings.is_budget_strict else inf
         if not self._results:
             case = next(cases)
             if not self.first.stopped:
                 self._results[case] = self.first
                 yield summarize_script_run(case, self.first)
         pool = settings.pool
-        for case, result in campaign(self.script.run, cases, settings.jobs, settings.should_stop, until, executor=pool):
+        for case, result in campaign(self.script.run, cases, settings.jobs, settings.is_expired, executor=pool):
             if result is not None and not result.stopped:
                 self._results[case] = result
                 yield summarize_script_run(case, result)

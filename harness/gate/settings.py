@@ -1,6 +1,6 @@
 """The options with which the gate runs.
 
-They can limit it to some fault types (``--faults``), or to a fixed share of its cases (``--shard``).
+The depth is a fixed list of cases, from which ``--runs``, ``--faults`` and ``--shard`` select.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import Executor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from pathlib import Path
 from typing import TypeVar
@@ -19,13 +19,15 @@ from harness.errors import BadInput
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.corpus import CorpusEntry
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import SELECTABLE_FAULTS
-from harness.rehearsal.receipt import ALL
 from harness.rehearsal.single_run import RunSummary
 
 T = TypeVar("T")
 MAX_SHARDS = 256
 """The largest number of shards. It is also the limit for a job matrix in GitHub Actions."""
+QUICK_RUNS = 60
+"""The quick list is the standard list with this limit on the runs."""
 _FAULT_NUMBERS = {name: number for number, name in enumerate(SELECTABLE_FAULTS)}
 
 
@@ -35,7 +37,7 @@ def _ignore_failure(_number: int, _run: RunSummary) -> None:
 
 @dataclass(frozen=True, slots=True)
 class PullRequest:
-    """The settings of ``--pull-request``, with which the gate runs a fixed list of cases and blocks only new failures.
+    """The settings for gating a change, with which the gate blocks only new failures that are not approved.
 
     Attributes:
         approvals: The location and the reason of each approval, by digest.
@@ -100,25 +102,27 @@ class GateSettings:
     """Options of the gate.
 
     Attributes:
-        budget: The time limit for all stages in seconds, or None for no limit.
-        is_budget_strict: If false, a slow program gets a run on each release and in each stage despite the budget.
-        runs: The limit on the number of runs. The first runs of all releases and hazards count as one.
+        depth: The list of cases.
+        runs: The limit on the number of runs that follow the first run of each release and hazard.
+        budget: The timeout in seconds, or None for no timeout. It never selects cases.
+        started_at: The time of ``clock`` from which the timeout is counted. All procedures of a command share it.
         profiles: The releases that decide the verdict.
         other_profiles: The releases that get one fault-free run, whose failure is only a warning.
         strict: Whether lint findings, and a script that cannot resume after a fault, fail the gate.
         corpus: The known failures whose scenarios are tested.
-        max_real_replays: The number of failures to replay on real servers afterwards, outside the budget.
+        max_real_replays: The number of failures to replay on real servers afterwards.
         should_stop: A callback that returns true when the gate should stop.
-        min_coverage: The coverage level that is required to pass (``--at-least``). Its cases run first.
         selection: The fault types and the share of the cases to run.
         pool: An executor, such as Dask's, that runs the cases instead of ``jobs`` local processes.
         on_first_failure: A callback that receives the number and the result of the first failed run.
         checks_against_bash: Whether the first run of an interpreted script is repeated in real bash.
-        pull_request: The settings of a pull request. With them, ``budget`` is only a timeout.
+        pull_request: The settings for a changed or new procedure. Without them, every failure counts.
     """
 
-    budget: float | None = 60.0
+    depth: Depth = Depth.STANDARD
     runs: int | None = None
+    budget: float | None = None
+    started_at: float = field(default_factory=time.monotonic)
     jobs: int = 1
     profiles: tuple[Versions, ...] = VERSION_PROFILES
     corpus: tuple[CorpusEntry, ...] = ()
@@ -127,27 +131,26 @@ class GateSettings:
     strict: bool = False
     clock: Callable[[], float] = time.monotonic
     should_stop: Callable[[], bool] = lambda: False
-    min_coverage: str | None = None
     selection: CaseSelection = ALL_CASES
     pool: Executor | None = None
     on_first_failure: Callable[[int, RunSummary], None] = _ignore_failure
-    is_budget_strict: bool = True
     other_profiles: tuple[Versions, ...] = ()
     checks_against_bash: bool = True
     pull_request: PullRequest | None = None
 
     @property
-    def uses_fixed_list(self) -> bool:
-        """Whether the list for pull requests runs. ``runs`` and ``--at-least all`` select other cases."""
-        return self.pull_request is not None and self.runs is None and self.min_coverage != ALL
+    def run_limit(self) -> int | None:
+        """The limit on the runs that results from ``depth`` and ``runs``, or None if there is no limit."""
+        return min(self.runs or QUICK_RUNS, QUICK_RUNS) if self.depth is Depth.QUICK else self.runs
 
     @property
     def all_profiles(self) -> tuple[Versions, ...]:
         return *self.profiles, *self.other_profiles
 
-    def is_expired(self, started_at: float, share: float = 1.0) -> bool:
-        """Return whether the gate was told to stop, or has used up the fraction ``share`` of its time budget.
+    def for_comparison(self) -> GateSettings:
+        """Return the settings for a procedure that has a baseline, from which it always inherits failures."""
+        return replace(self, pull_request=self.pull_request or PullRequest())
 
-        The budget is counted from the time ``started_at``.
-        """
-        return self.should_stop() or (self.budget is not None and self.clock() - started_at >= self.budget * share)
+    def is_expired(self) -> bool:
+        """Return whether the gate was told to stop, or has timed out."""
+        return self.should_stop() or (self.budget is not None and self.clock() - self.started_at >= self.budget)

@@ -8,7 +8,6 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from itertools import islice
 
 from harness.gate.baselines.inheritance import BaseRuns, has_lost_writes
@@ -45,8 +44,8 @@ GateProgressCallback = Callable[[str, int, int], None]
 class StageRunner:
     """Runs the gate's stages for one procedure. A stage is a group of test cases, such as all runs with one fault.
 
-    ``tell`` is called after each run to report progress. The time budget is counted from the time ``began``.
-    ``find_exemption`` is called for each failed run as it arrives, so that its control runs count toward the budget.
+    ``tell`` is called after each run to report progress. The duration is counted from the time ``began``.
+    ``find_exemption`` is called for each failed run as it arrives, so that the timeout covers its control runs.
     For a pull request, ``base`` repeats the failed runs.
     """
 
@@ -62,7 +61,7 @@ class StageRunner:
     ) -> None:
         self._stages, self._settings, self._report_progress, self._started_at = stages, settings, tell, began
         self._find_exemption, self._base = find_exemption, base
-        self._schedule = CaseSchedule(stages, settings.selection, settings.min_coverage, self._measure_used_budget)
+        self._schedule = CaseSchedule(stages, settings)
         self._pending: deque[StageCase] = deque()
         self._lost: list[StageCase] = []
         """The cases that were started, but have no result."""
@@ -74,7 +73,7 @@ class StageRunner:
         """The reason for each exempt run, by its stage and case."""
         self._other_releases: tuple[OtherReleaseRun, ...] = ()
         self._unrepeatable_count = 0
-        self._stop_reason = ""
+        self._has_fault_free_failure = False
         self._base_differences: dict[Case, str] = {}
         """The reason why each failed run of a pull request is new, or "" if it is inherited."""
 
@@ -106,43 +105,17 @@ class StageRunner:
         """Execute all test cases with the function ``run``, and collect the results.
 
         ``run`` must yield the results in the order of the cases. It may omit the result of a run that was aborted.
-        A run that fails without a fault decides the verdict, so no further results are collected after it. Only
-        the first phase always finishes, because it shows which releases and hazards are affected. If it passes, the
-        cases ``other_releases`` follow, which cannot fail the gate.
+        The cases ``other_releases`` follow the fault-free phase, and cannot fail the gate.
         """
-        if self._settings.pull_request is not None:
-            self._run_pull_request(run, other_releases)
-            return
+        seen_failures = set()
         for index, phase in enumerate(self._schedule.generate_phases(self._covered)):
             summaries = iter(run(map(self._submit, phase)))
-            decisions = map(self._add_result, summaries)
-            is_decided = any(list(decisions) if index == 0 else decisions)
-            if isinstance(summaries, Generator):
-                summaries.close()  # Stop the workers.
-            self._lost += self._pending
-            self._pending.clear()
-            if is_decided:
-                return
-            if self._lost:
-                break
-            if index == 0 and other_releases:
-                self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
-        if not all(self._is_complete(stage) for stage in self._stages):
-            self._stop_reason = self._describe_limit()
-
-    def _run_pull_request(
-        self, run: Callable[[Iterator[Case]], Iterable[RunSummary]], other_releases: Sequence[Case]
-    ) -> None:
-        """Run whole phases, so that the results do not depend on the time or on the number of workers.
-
-        A failure does not end the list, because the reviewer must see all failures that an approval would accept.
-        """
-        schedule, uses_fixed_list = self._schedule, self._settings.uses_fixed_list
-        generate_phases = schedule.generate_fixed_phases if uses_fixed_list else schedule.generate_phases
-        seen_failures = set()
-        for index, phase in enumerate(generate_phases(self._covered)):
-            for summary in run(map(self._submit, phase)):
+            for summary in summaries:
                 self._add_result(summary)
+                if self._is_decided():
+                    if isinstance(summaries, Generator):
+                        summaries.close()  # Stop the workers.
+                    return
                 # Compare the first failure of each kind immediately, so that a later timeout does not hide it.
                 if index > 0 and summary.has_failed and failure_key(summary) not in seen_failures:
                     seen_failures.add(failure_key(summary))
@@ -151,12 +124,18 @@ class StageRunner:
             self._pending.clear()
             self._compare_with_base()
             if self._lost:
-                self._stop_reason = self._describe_limit()
                 return
             if index == 0 and other_releases:
                 self._other_releases = tuple(map(OtherReleaseRun, run(iter(other_releases))))
-        if not uses_fixed_list and not all(map(self._is_complete, self._stages)):
-            self._stop_reason = self._describe_limit()
+
+    def _is_decided(self) -> bool:
+        """Return whether a fault-free failure makes the remaining cases pointless.
+
+        The opening always finishes, because it shows which releases and hazards are affected. So does the whole list
+        of a pull request, because the reviewer must see all failures that an approval would accept.
+        """
+        is_opening_done = len(self._runs) >= self._schedule.opening_count
+        return self._has_fault_free_failure and is_opening_done and self._settings.pull_request is None
 
     def _compare_with_base(self) -> None:
         failed = [run for run in _select_failed(self.counted_runs) if run[2].case not in self._base_differences]
@@ -165,7 +144,7 @@ class StageRunner:
         self._base_differences |= self._base.classify_failures(
             [summary for _, _, summary in failed],
             [summary for _, _, summary in self._runs],
-            partial(self._settings.is_expired, self._started_at),
+            self._settings.is_expired,
         )
         for stage, variant, summary in failed:
             # Without the base's run, a slow runner would block a failure that a fast runner inherits.
@@ -180,8 +159,7 @@ class StageRunner:
         self._pending.append(stage_case)
         return stage_case.case
 
-    def _add_result(self, summary: RunSummary) -> bool:
-        """Record ``summary``, and return whether it is a failure of a fault-free run on a healthy cluster."""
+    def _add_result(self, summary: RunSummary) -> None:
         stage_case = self._pending.popleft()
         while stage_case.case != summary.case:
             self._lost.append(stage_case)
@@ -191,7 +169,7 @@ class StageRunner:
             self._decide_exemption(stage_run)
         except Halted:  # Without its control run, the run is neither a failure nor exempt.
             self._lost.append(stage_case)
-            return False
+            return
         self._runs.append(stage_run)
         if stage_case.stage == "faults" and summary.verdict is not Verdict.VOID:
             self._covered.add(stage_case.combination)
@@ -200,20 +178,25 @@ class StageRunner:
             self._settings.on_first_failure(len(self._runs), summary)
         self._failed_count += has_failed
         self._report_progress(stage_case.stage, len(self._runs), self._failed_count)
-        return stage_case.stage in FAULT_FREE_STAGES and has_failed
+        self._has_fault_free_failure |= has_failed and stage_case.stage in FAULT_FREE_STAGES
 
     def _is_complete(self, stage: GateStage) -> bool:
         return self._schedule.is_complete(stage.name) and all(lost.stage != stage.name for lost in self._lost)
 
     def _describe_limit(self) -> str:
-        budget, runs = self._settings.budget, self._settings.runs
-        if self._lost and not self._settings.is_expired(self._started_at):
+        """Return why the gate ran less than the standard or the full list, unless a failure has ended it."""
+        settings = self._settings
+        if settings.should_stop():
+            return INTERRUPTED
+        if self._lost and settings.is_expired():
+            return f"the time budget of {settings.budget:g} s ran out"
+        if self._lost:
             return f"{count_noun(len(self._lost), 'run')} had no result, because a worker was lost"
-        if budget is not None and (runs is None or self._settings.is_expired(self._started_at)):
-            return f"the time budget of {budget:g} s ran out"
-        if runs is not None and len(self._runs) > runs:
-            return f"--runs {runs} was reached, but each stage, release and hazard gets at least one run"
-        return f"--runs {runs} was reached"
+        if self._is_decided() or not self._schedule.is_at_run_limit:
+            return ""
+        return (
+            f"--runs {settings.runs} was reached" if settings.run_limit == settings.runs else "--depth quick has ended"
+        )
 
     def confirm_failures(self, run: Callable[[Case], RunSummary]) -> None:
         """Repeat the run that represents each failure with the function ``run``, and keep the new result.
@@ -248,16 +231,6 @@ class StageRunner:
         stage, _, summary = run
         return self._exemptions.get((stage, summary.case), "") if summary.has_failed else ""
 
-    def _measure_used_budget(self, started_runs: int) -> float:
-        """Return the used fraction of the time budget or of the run limit, whichever is larger."""
-        if self._settings.should_stop():
-            return 1.0
-        budget, runs = self._settings.budget, self._settings.runs
-        if self._settings.pull_request is not None:
-            budget = None  # The time must not select the cases.
-        used_time = (self._settings.clock() - self._started_at) / budget if budget else 0.0
-        return max(used_time, started_runs / runs if runs else 0.0)
-
     def _summarize_stage(self, stage: GateStage) -> StageResult:
         runs = [run for run in self._runs if run[0] == stage.name]
         exempt = sum(bool(self._get_exemption(run)) for run in runs)
@@ -289,8 +262,6 @@ class StageRunner:
         ]
         return PullRequestResult(
             cases_digest=hashlib.sha256(json.dumps(cases).encode()).hexdigest()[:16],
-            uses_fixed_list=self._settings.uses_fixed_list,
-            has_missing_runs=bool(self._lost),
             has_lost_writes=any(has_lost_writes(summary) for _, _, summary in self.counted_runs),
         )
 
@@ -310,7 +281,6 @@ class StageRunner:
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
-        is_interrupted = self._settings.should_stop()
         return GateResult(
             subject=subject,
             digest=digest,
@@ -328,10 +298,11 @@ class StageRunner:
             tolerated_failures=tuple(self._group_exempt_runs()),
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
-            incomplete_reason=INTERRUPTED if is_interrupted else self._stop_reason,
-            is_interrupted=is_interrupted,
+            incomplete_reason=self._describe_limit(),
+            is_interrupted=self._settings.should_stop(),
+            has_missing_runs=bool(self._lost),
             strict=self._settings.strict,
-            min_coverage=self._settings.min_coverage,
+            depth=self._settings.depth,
             unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(self._covered), combinations),
             selection=self._settings.selection,

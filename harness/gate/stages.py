@@ -1,16 +1,15 @@
 """The gate's stages, which are groups of test cases such as all runs with one fault. Cases are generated lazily.
 
-Each stage takes cases from the test clusters in turn, so that it samples them evenly even if it runs out of time.
+Each stage takes cases from the test clusters in turn, so that its first cases already sample them evenly.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
-from itertools import chain, islice
-from types import MappingProxyType
+from itertools import islice
 
 from harness.cluster import Versions
 from harness.cluster.preflight import INTEGRITY_CHECK_RELEASES
@@ -18,7 +17,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.errors import BadInput, OvnswapError, WaitTimeout
 from harness.gate.cluster_matrix import VERSION_PROFILES, ClusterVariant, list_new_node_hazards
 from harness.gate.corpus_stage import generate_corpus_cases, known_scenarios
-from harness.gate.fault_order import Priority, describe_plan_sites, order_faults
+from harness.gate.fault_order import describe_plan_sites, order_faults
 from harness.gate.settings import ALL_CASES, CaseSelection
 from harness.gate.subject import Subject
 from harness.procedures.steps import Kick, Remove
@@ -52,17 +51,13 @@ class StageCase:
     """A test case with its gate stage and cluster.
 
     ``fault_step_combinations`` is the number of (fault kind, step) combinations on that cluster.
-    ``is_at_changed_step`` is true if the fault is injected at a step that differs from the baseline. ``is_opening`` is
-    true if the case runs before the stages take their turns. ``is_revealing`` is true if the fault belongs to a group
-    that runs first, because it often exposes a bug.
+    ``is_revealing`` is true if the fault belongs to a group that runs first, because it often exposes a bug.
     """
 
     stage: str
     variant: ClusterVariant
     case: Case
     fault_step_combinations: int = 0
-    is_at_changed_step: bool = False
-    is_opening: bool = False
     is_revealing: bool = False
 
     @property
@@ -73,15 +68,13 @@ class StageCase:
 
 
 CaseGenerator = Callable[[], Iterator[StageCase]]
-_ChangedSteps = Mapping[ClusterVariant, Collection[int]]
 
 
 @dataclass(frozen=True, slots=True)
 class GateStage:
-    """A stage of the gate, with its ``budget_share`` of the time budget and a function that generates its ``cases``."""
+    """A stage of the gate, with a function that generates its ``cases``."""
 
     name: str
-    budget_share: float
     description: str
     cases: CaseGenerator
 
@@ -91,14 +84,9 @@ def build_plan_stages(
     variants: Sequence[ClusterVariant],
     entries: Sequence[CorpusEntry] = (),
     profiles: Sequence[Versions] = VERSION_PROFILES,
-    changed_steps: _ChangedSteps = MappingProxyType({}),
     selection: CaseSelection = ALL_CASES,
 ) -> tuple[GateStage, ...]:
-    """Return all stages for a plan.
-
-    ``entries`` is the corpus of known failures. ``changed_steps`` has, for each cluster, the numbers of the steps that
-    differ from the baseline.
-    """
+    """Return all stages for a plan. ``entries`` is the corpus of known failures."""
 
     def corpus() -> Iterator[StageCase]:
         return (
@@ -110,7 +98,7 @@ def build_plan_stages(
         partial(generate_baseline_cases, subject, variants),
         corpus,
         partial(generate_schedule_cases, subject, variants),
-        partial(generate_single_fault_cases, subject, variants, changed_steps, selection),
+        partial(generate_single_fault_cases, subject, variants, selection),
         partial(generate_fault_pair_cases, subject, variants, selection),
         entries,
     )
@@ -127,11 +115,11 @@ def build_stages(
     """Build the stages from their case generators, in the order in which reports list them."""
     corpus_description = "in scenarios of known failures" + ("" if entries else " (none loaded; use --corpus DIR)")
     return (
-        GateStage("calm", 0.2, "without faults, with and without pauses between commands", fault_free_cases),
-        GateStage("corpus", 0.1, corpus_description, corpus),
-        GateStage("schedules", 0.1, "without faults, with random delays and event orders", schedules),
-        GateStage("faults", 0.5, "with one fault", faults),
-        GateStage("pairs", 0.1, "with two faults", pairs),
+        GateStage("calm", "without faults, with and without pauses between commands", fault_free_cases),
+        GateStage("corpus", corpus_description, corpus),
+        GateStage("schedules", "without faults, with random delays and event orders", schedules),
+        GateStage("faults", "with one fault", faults),
+        GateStage("pairs", "with two faults", pairs),
     )
 
 
@@ -157,7 +145,6 @@ def select_gate_faults(names: Sequence[str] = ()) -> list[catalogue.NamedFault]:
 def generate_single_fault_cases(
     subject: Subject,
     variants: Sequence[ClusterVariant],
-    changed_steps: _ChangedSteps = MappingProxyType({}),
     selection: CaseSelection = ALL_CASES,
 ) -> Iterator[StageCase]:
     """Yield every selected single-fault case on each cluster where the procedure can start.
@@ -168,25 +155,25 @@ def generate_single_fault_cases(
     covered: set[Combination] = set()
 
     @cache
-    def order_cases(variant: ClusterVariant) -> list[tuple[Priority, StageCase]]:
-        case, changed = subject.case(variant), changed_steps.get(variant, ())
+    def order_cases(variant: ClusterVariant) -> list[StageCase]:
+        case = subject.case(variant)
         points = _find_injection_points(case)
         types = [*select_gate_faults(selection.faults), *(() if selection.faults else catalogue.COMMAND_FAULTS)]
         faults = single_faults.list_single_faults(points, types)
-        ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), changed, str(variant))
+        ordered = order_faults(describe_plan_sites(points, filter(selection.includes, faults)), str(variant))
+        is_first = variant == variants[0]
         count = len({(fault.step, fault.fault_name) for fault in ordered})
         return [
-            (
-                priority,
-                StageCase("faults", variant, replace(case, planned_faults=(fault,)), count, fault.step in changed),
+            StageCase(
+                "faults", variant, replace(case, planned_faults=(fault,)), count, is_revealing=is_first and is_revealing
             )
-            for fault, priority in ordered.items()
+            for fault, is_revealing in ordered.items()
         ]
 
     def generate_remaining(variant: ClusterVariant) -> Iterator[StageCase]:
         postponed = []
-        for priority, stage_case in order_cases(variant):
-            if variant == variants[0] and priority is not Priority.OTHER:
+        for stage_case in order_cases(variant):
+            if stage_case.is_revealing:
                 continue
             if stage_case.combination in covered:
                 postponed.append(stage_case)
@@ -195,11 +182,11 @@ def generate_single_fault_cases(
                 yield stage_case
         yield from postponed
 
-    for priority, stage_case in order_cases(variants[0]) if variants else ():
-        if priority is not Priority.OTHER:
+    for stage_case in order_cases(variants[0]) if variants else ():
+        if stage_case.is_revealing:
             covered.add(stage_case.combination)
-            yield replace(stage_case, is_opening=priority <= Priority.INTERRUPTION, is_revealing=True)
-    yield from round_robin(generate_remaining, variants, _CASES_PER_TURN)
+            yield stage_case
+    yield from round_robin(map(generate_remaining, variants), _CASES_PER_TURN)
 
 
 def generate_fault_pair_cases(
@@ -218,7 +205,7 @@ def generate_fault_pair_cases(
                 for pair_case in fault_plans.covering_fault_pairs(case, points, select_gate_faults(selection.faults))
             )
 
-    return round_robin(cases_for, variants)
+    return round_robin(map(cases_for, variants))
 
 
 def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
@@ -228,14 +215,9 @@ def _find_injection_points(case: Case) -> list[single_faults.InjectionPoint]:
         return []
 
 
-def round_robin(
-    generate_cases: Callable[[ClusterVariant], Iterable[StageCase]], variants: Sequence[ClusterVariant], count: int = 1
-) -> Iterator[StageCase]:
-    """Yield ``count`` test cases from each cluster in ``variants`` in turn, until all are exhausted.
-
-    The function ``generate_cases`` generates a cluster's cases, and is not called until that cluster's first turn.
-    """
-    waiting = deque(chain.from_iterable(map(generate_cases, [shape])) for shape in variants)
+def round_robin(sources: Iterable[Iterable[StageCase]], count: int = 1) -> Iterator[StageCase]:
+    """Yield ``count`` test cases from each of the ``sources`` in turn, until all are exhausted."""
+    waiting = deque(map(iter, sources))
     while waiting:
         remaining = waiting.popleft()
         if turn := list(islice(remaining, count)):

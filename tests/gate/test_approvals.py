@@ -11,18 +11,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.errors import BadInput
-from harness.gate.baselines.approvals import ComparisonFinding, apply_approvals, parse_approvals
+from harness.gate.baselines.approvals import ComparisonFinding, PullRequestApproval, parse_approvals
 from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import gate_plan
 from harness.gate.report.github import format_annotations, format_job_summary
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
-from harness.gate.result import FAILED, PASSED, FailureMode, GateResult
+from harness.gate.result import FAILED, PASSED, GateResult
+from harness.gate.settings import PullRequest
 from harness.gate.subject import Subject, built_in_subjects
-from harness.rehearsal import single_run
-from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
 from harness.runbooks.lint import ERROR, LintFinding
 from tests.support.cli import error_message, ovnswap
@@ -38,14 +36,15 @@ NEW = Subject("new.md", "remove", file="new.md", data=b"new\n")
 def differing() -> GateResult:
     """A result whose runs have passed, and that fails only in the comparison with ``OLD``."""
     (guarded,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(guarded, SINGLE_RUN)
+    result = gate_plan(guarded, SINGLE_RUN.for_comparison())
     compared = replace(result, baseline_name=OLD.label, baseline_metrics=result.metrics, compared_runs=1)
     return replace(compared, subject=NEW, findings=(ComparisonFinding(*FINDING),), regressions=("it is slower",))
 
 
 def approve(result: GateResult, digest: str = "", baseline: Subject = OLD) -> GateResult:
     approvals = parse_approvals(f"# Approvals\r\n\r\n{digest} ticket 7\r\n".encode()) if digest else {}
-    return apply_approvals(result, baseline, VERSION_PROFILES[:1], approvals)
+    settings = replace(SINGLE_RUN, pull_request=PullRequest(approvals))
+    return PullRequestApproval(result.subject, baseline, settings).apply(result)
 
 
 def format_reports(result: GateResult) -> list[str]:
@@ -75,13 +74,10 @@ def test_approval_applies_only_to_same_two_versions(differing: GateResult) -> No
 
 
 @pytest.mark.slow
-def test_approval_does_not_cover_failed_run_or_lint_error_or_stall_or_waiver(differing: GateResult) -> None:
-    digest, variant = approve(differing).approval_digest, differing.variants[0]
-    run = single_run.run(built_in_subjects("guarded:remove")[0].case(variant))
+def test_approval_does_not_cover_lint_error_or_waiver(differing: GateResult) -> None:
+    digest = approve(differing).approval_digest
     for failed in (
-        replace(differing, failures=(FailureMode(Verdict.UNSAFE, "P2", 1, ("calm",), 1, variant, run),)),
         replace(differing, findings=(*differing.findings, LintFinding(*FINDING))),
-        replace(differing, failures=(FailureMode(Verdict.STUCK, "L2", 1, ("calm",), 1, variant, run),)),
         replace(differing, waived_steps=(9,)),
     ):
         result = approve(failed, digest)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from itertools import islice
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -21,12 +20,8 @@ from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, GateResult
 from harness.gate.settings import GateSettings
-from harness.gate.stages import generate_single_fault_cases, select_gate_faults
 from harness.gate.subject import Subject, built_in_subjects
 from harness.procedures import steps
-from harness.rehearsal import single_run, worker_pool
-from harness.rehearsal.case import Case
-from harness.rehearsal.single_run import RunSummary
 from harness.report.page import render
 from tests.support.cli import ovnswap
 from tests.support.gate import SINGLE_RUN
@@ -74,29 +69,12 @@ def test_dropped_backups_fail_and_appear_in_every_format() -> None:
 
 
 @pytest.mark.slow
-def test_failing_procedure_does_not_regress_from_its_copy(monkeypatch: pytest.MonkeyPatch) -> None:
-    batches: list[list[Case]] = []
-
-    def run(cases: list[Case], *_: object, **__: object) -> list[RunSummary]:
-        batches.append(list(cases))
-        return [single_run.run(case) for case in batches[-1]]
-
-    monkeypatch.setattr(worker_pool, "run", run)
+def test_failing_procedure_inherits_failures_of_its_copy() -> None:
     subject, copy = (build_plan_without(steps.ResumeRollout) for _ in range(2))
     result = gate_plan(subject, SINGLE_RUN, baseline=copy)
-    assert result.failures
+    assert (bool(result.inherited_failures), result.failures) == (True, ())
     assert (result.regressions, result.step_changes) == ((), ())
-    assert set() < set(batches[1]) == set(batches[0])  # The gate stops after the first run of each release.
-    assert result.compared_runs == len(batches[1])
-
-
-@pytest.mark.slow
-def test_faults_at_changed_steps_run_first() -> None:
-    changed = dict.fromkeys(VARIANTS[:2], (7, 20))
-    count = 2 * len(select_gate_faults())
-    cases = islice(generate_single_fault_cases(GUARDED, VARIANTS[:2], changed), count)
-    combinations = {(item.case.planned_faults[0].step, item.case.planned_faults[0].fault_name) for item in cases}
-    assert ({step for step, _ in combinations}, len(combinations)) == ({7, 20}, count)
+    assert result.compared_runs == result.stages[0].total_runs
 
 
 @pytest.mark.slow
@@ -132,16 +110,15 @@ def test_plan_can_be_compared_with_runbook_and_vice_versa() -> None:
         assert (against["comparedRuns"], bool(against["stepChanges"])) == (4, True)
 
 
-@pytest.mark.parametrize(("options", "seconds"), [((), 90.0), (("--share-budget",), 30.0)])
-def test_share_budget_divides_budget_among_procedures(
-    monkeypatch: pytest.MonkeyPatch, options: tuple[str, ...], seconds: float
-) -> None:
-    budgets = []
+def test_procedures_share_one_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    timeouts = []
 
-    def record_budget(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
-        budgets.append(settings.budget)
+    def record_timeout(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
+        timeouts.append((settings.budget, settings.started_at))
         return stage_runner.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
 
-    monkeypatch.setattr(engine, "gate_plan", record_budget)
-    ovnswap("gate", "guarded", "--time-budget", "90s", *options)
-    assert budgets == [seconds] * 3
+    monkeypatch.setattr(engine, "gate_plan", record_timeout)
+    ovnswap("gate", "guarded", "--time-budget", "90s")
+    assert timeouts == [(90.0, timeouts[0][1])] * 3
+    ovnswap("gate", "guarded:add")
+    assert timeouts[-1][0] is None

@@ -114,7 +114,7 @@ def test_gate_fails_and_shows_event_log_if_kube_ovn_bug_deletes_database(caught:
 @pytest.mark.core
 def test_guarded_procedure_passes(passed: GateResult) -> None:
     assert passed.verdict == PASSED, passed.reasons
-    assert {stage.name for stage in passed.stages if stage.total_runs} == {"calm", "schedules", "faults", "pairs"}
+    assert {stage.name for stage in passed.stages if stage.total_runs} == {"calm", "schedules", "faults"}
     assert mentions(passed.incomplete_reason, "--runs 6")
 
 

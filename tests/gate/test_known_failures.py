@@ -106,7 +106,7 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
 def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
     entry = corpus.read(DIRECTORY / "last-member-kicked.json")
     (subject,) = built_in_subjects("guarded:remove")
-    result = gate_plan(subject, replace(SINGLE_RUN, corpus=(entry,)))
+    result = gate_plan(subject, replace(SINGLE_RUN, runs=8, corpus=(entry,)))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
     assert (stage.total_runs, stage.failed_runs, result.verdict) == (1, 0, PASSED)
 

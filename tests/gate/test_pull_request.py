@@ -11,7 +11,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database, Versions
 from harness.cluster.runs.events import Event, EventKind
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
-from harness.gate.baselines.approvals import PullRequestApproval, add_expired_approvals, apply_approvals
+from harness.gate.baselines.approvals import PullRequestApproval, _hash_comparison, add_expired_approvals
 from harness.gate.baselines.case_mapping import map_faults
 from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, explain_new_failure, inherit_gaps
 from harness.gate.report.github import format_annotations, format_job_summary
@@ -46,7 +46,7 @@ PROFILES = (
     Versions(kubernetes=(1, 22), kube_ovn="v1.15.24", ovs="3.5.4"),
 )
 """The releases for which the digests in this file were printed. A digest covers the tested releases."""
-SETTINGS = GateSettings(budget=1000, profiles=PROFILES, pull_request=PullRequest())
+SETTINGS = GateSettings(profiles=PROFILES, pull_request=PullRequest())
 OLD, NEW = (Subject("a.md", "remove", file="a.md", data=data) for data in (b"old", b"new"))
 ALL_FAILURES_DIGEST = "84aaab8047df2e20"
 """The widest digest that ovnswap 0.8.0 printed for the change from ``OLD`` to ``NEW``."""
@@ -87,10 +87,10 @@ def stall(case, seconds=100.0):
 
 def gate(simulate=succeed, simulate_base=succeed, *, seconds_per_run=1, budget=1000):
     started = []
-    settings = replace(SETTINGS, budget=budget, clock=lambda: len(started) * seconds_per_run)
+    settings = replace(SETTINGS, budget=budget, started_at=0, clock=lambda: len(started) * seconds_per_run)
 
     def run(cases, simulate=simulate):
-        for case in takewhile(lambda _: not settings.is_expired(0), cases):
+        for case in takewhile(lambda _: not settings.is_expired(), cases):
             started.append(case)
             yield simulate(case)
 
@@ -107,7 +107,7 @@ def test_fixed_list_does_not_depend_on_speed():
     assert fast.pull_request == slow.pull_request
     runs = {stage.name: stage.total_runs for stage in slow.stages}
     assert runs == {"calm": 1, "schedules": 16, "faults": 4, "corpus": 1, "pairs": 0}
-    assert (slow.verdict, slow.coverage_level) == (PASSED, "first-round")
+    assert (slow.verdict, slow.has_first_round) == (PASSED, True)
 
 
 @pytest.mark.parametrize(("simulate", "runs"), [(succeed, 22), (lose_quorum, 44)])
@@ -118,7 +118,7 @@ def test_timeout_at_any_run_is_inconclusive(simulate, runs):
 
 def test_new_failure_blocks_although_gate_times_out_afterwards():
     result = gate(lambda case: lose_quorum(case) if case.planned_faults else succeed(case), budget=28)
-    assert (result.verdict, result.pull_request.has_missing_runs) == (FAILED, True)
+    assert (result.verdict, result.has_missing_runs) == (FAILED, True)
     assert mentions("\n".join(format_gate_report([result])), "approve: not possible", result.incomplete_reason)
 
 
@@ -216,7 +216,7 @@ def approve(result, digest="", subject=NEW):
 
 def test_released_approval_covers_difference_but_no_failure():
     slower = replace(gate(), subject=NEW, regressions=("slower",))
-    digest = apply_approvals(slower, OLD, SETTINGS.profiles, {}).approval_digest
+    digest = _hash_comparison(NEW, OLD, SETTINGS.profiles)
     assert approve(slower, digest).verdict == PASSED
     assert approve(gate(lose_quorum), digest).verdict == FAILED
 
@@ -244,7 +244,7 @@ def test_digest_of_comparison_approves_changed_library_only_outside_pull_request
     (path := tmp_path / "a.sh").write_text(". ./lib.sh\n")
     subject = Subject("a.sh", "remove", file=str(path), data=path.read_bytes())
     slower = replace(gate(), subject=subject, regressions=("slower",))
-    digest = apply_approvals(slower, subject, PROFILES, {}).approval_digest
+    digest = _hash_comparison(subject, subject, PROFILES)
     settings = replace(SETTINGS, pull_request=PullRequest({digest: "ticket"}, tmp_path if has_base_commit else None))
     assert bool(PullRequestApproval(subject, subject, settings).apply(slower).approval) != has_base_commit
 
@@ -344,7 +344,7 @@ def test_summary_shows_name_of_procedure_as_text():
 
 
 @pytest.mark.parametrize("mode", ["--mutants", "--controller=true"])
-def test_pull_request_is_rejected_in_mode_that_would_ignore_it(mode):
-    result = ovnswap("gate", "guarded:remove", "--pull-request", mode)
+def test_depth_is_rejected_in_mode_that_would_ignore_it(mode):
+    result = ovnswap("gate", "guarded:remove", "--depth", "quick", mode)
     assert result.exit_code == 2
-    assert "--pull-request" in result.stderr
+    assert "--depth" in result.stderr

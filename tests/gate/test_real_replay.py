@@ -70,7 +70,7 @@ def test_replay_on_real_servers_confirms_failure_only_if_it_fails_same_way(
     simulated: Run, real: Run, is_confirmed: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(real_replay.single_run, "run_recorded", lambda *_: real)
-    replayed = real_replay.replay_failure(make_failure(simulated), CASE, 0.1, None, lambda: False)
+    replayed = real_replay.replay_failure(make_failure(simulated), CASE, 0.1, lambda: False)
     assert replayed.real_server_run is real[0]
     assert replayed.is_confirmed is is_confirmed
 
@@ -82,6 +82,6 @@ def test_replay_has_time_limit_that_does_not_stop_gate(monkeypatch: pytest.Monke
 
     monkeypatch.setattr(real_replay.single_run, "run_recorded", hang)
     with stop_on_signals() as stop:
-        replayed = real_replay.replay_failure(make_failure(QUORUM), CASE, 0.1, 240.0, stop)
+        replayed = real_replay.replay_failure(make_failure(QUORUM), CASE, 0.1, stop)
         assert not stop()
     assert (replayed.real_server_run, replayed.is_confirmed, bool(replayed.replay_skip_reason)) == (None, False, True)

@@ -38,7 +38,7 @@ def run_gate(failing_release="", *, profiles=VERSION_PROFILES, subject=SUBJECT, 
     variants, _ = select_applicable_clusters(subject, profiles)
     others = [subject.case(replace(variants[0], versions=other)) for other in VERSION_PROFILES[len(profiles) :]]
     stages = build_plan_stages(subject, variants)
-    runner = StageRunner(stages[:-1], GateSettings(budget=None, runs=1, **settings), lambda *_: None, 0.0)
+    runner = StageRunner(stages, GateSettings(budget=None, runs=1, **settings), lambda *_: None, 0.0)
     runner.run_cases(lambda started: map(simulate, started), others)
     return cases, runner.result(subject, "")
 

@@ -51,7 +51,7 @@ def run_with_fault(fault, path=OPERATOR_RUNBOOKS / "replace.zh.md", method=execu
 
 def test_correct_runbook_passes_every_stage():
     # If the new member wins nb's election, this runbook stalls sb for longer than the default limit.
-    subject = run_gate(OPERATOR_RUNBOOKS / "replace.zh.md", "--max-stall", "90")
+    subject = run_gate(OPERATOR_RUNBOOKS / "replace.zh.md", "--max-stall", "90", "--depth", "full", "--runs", "8")
     assert (subject["verdict"], subject["verb"], subject["way"]) == ("passed", "replace", "played")
     assert [stage["name"] for stage in subject["stages"] if stage["tried"]] == ["calm", "schedules", "faults", "pairs"]
 

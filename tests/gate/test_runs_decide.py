@@ -119,10 +119,9 @@ def test_kicks_can_be_confirmed_together_if_both_are_confirmed(between, after, i
     assert ("KICK-UNCONFIRMED" in rules) is is_reported
 
 
-def test_slow_script_exceeds_only_default_budget_to_get_run_with_fault(tmp_path, monkeypatch):
-    monkeypatch.setattr("harness.cli.commands.gate.DEFAULT_BUDGET", "0.001s")
-    command = ("gate", "--jobs", "1", "--replays", "0")
-    assert evaluate(tmp_path, command, REJOIN)[0] == 0
+def test_script_is_inconclusive_after_timeout(tmp_path):
+    command = ("gate", "--runs", "1", "--jobs", "1", "--replays", "0")
+    assert evaluate(tmp_path, (*command, "--time-budget", "1h"), REJOIN)[0] == 0
     assert evaluate(tmp_path, (*command, "--time-budget", "0.001s"), REJOIN)[0] == 7
 
 

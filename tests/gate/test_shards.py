@@ -11,7 +11,7 @@ from harness.gate.settings import CaseSelection, GateSettings, Shard
 from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import build_plan_stages
 from harness.gate.subject import built_in_subjects
-from harness.rehearsal.receipt import FIRST_ROUND
+from harness.rehearsal.depth import Depth
 from tests.support.cli import error_of, ovnswap
 from tests.support.gate import succeed
 
@@ -30,10 +30,9 @@ def list_cases(shard, **settings):
     return cases, runner.result(SUBJECT, "")
 
 
-@pytest.mark.parametrize("min_coverage", [None, FIRST_ROUND])
-def test_shards_run_each_case_once_and_only_repeat_first_run(min_coverage):
-    (first, *others), whole = list_cases(Shard(), min_coverage=min_coverage)
-    shards = [list_cases(Shard(number, 3), min_coverage=min_coverage) for number in (1, 2, 3)]
+def test_shards_run_each_case_once_and_only_repeat_first_run():
+    (first, *others), whole = list_cases(Shard(), depth=Depth.FULL)
+    shards = [list_cases(Shard(number, 3), depth=Depth.FULL) for number in (1, 2, 3)]
     assert all(cases[0] == first and len(cases) > len(others) // 4 for cases, _ in shards)
     assert Counter(case for cases, _ in shards for case in cases[1:]) == Counter(others)
     assert sum(result.coverage[1] for _, result in shards) == whole.coverage[1] == whole.coverage[0]
@@ -57,7 +56,7 @@ def count_failures(*arguments):
 @pytest.fixture
 def blind_restart(tmp_path):
     (bug,) = (bug for bug in BUGS if bug.name == "restart: no check")
-    return str(tmp_path / bug.write(tmp_path)), "--faults", "restart", "--time-budget", "all"
+    return str(tmp_path / bug.write(tmp_path)), "--faults", "restart", "--depth", "full"
 
 
 def test_shards_find_same_failures_as_one_process(blind_restart):

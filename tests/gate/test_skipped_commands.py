@@ -106,12 +106,13 @@ def test_single_run_of_runbook_is_inconclusive_if_it_stops_before_line() -> None
 
 def test_pull_request_can_approve_program_whose_only_change_is_skipped() -> None:
     write_script("set -e", PATCH, CORDON)
-    first = ovnswap(*GATE, "--pull-request")
+    Path("base").mkdir()
+    first = ovnswap(*GATE, "--base-directory", "base")
     assert first.exit_code == ExitCode.INCONCLUSIVE, first.output
     digest = re.search(r"(?m)^  ([0-9a-f]{12,})$", first.stdout)
     assert digest is not None, first.output
     Path(APPROVALS_FILE).write_text(f"{digest[1]} tested on a disposable cluster\n")
-    approved = ovnswap(*GATE, "--pull-request")
+    approved = ovnswap(*GATE, "--base-directory", "base")
     assert approved.exit_code == ExitCode.OK, approved.output
 
 

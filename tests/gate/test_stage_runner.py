@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from itertools import takewhile
 from xml.etree import ElementTree
 
 import pytest
@@ -15,13 +16,13 @@ from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import verdict_line
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult
-from harness.gate.settings import CaseSelection, GateSettings
+from harness.gate.settings import QUICK_RUNS, CaseSelection, GateSettings
 from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
 from harness.gate.subject import built_in_subjects
 from harness.procedures.request import PlanRequest
 from harness.rehearsal.case import Case, PlannedFault, Position
-from harness.rehearsal.receipt import ALL, FIRST_ROUND, LESS
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.util.signals import Halted
 from tests.support.gate import succeed
@@ -33,7 +34,7 @@ pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 SMALL, LARGE = ({variant.members: variant for variant in SUBJECT.select_clusters()}[size] for size in (3, 5))
 REQUEST = PlanRequest("guarded", "remove", "old")
 STEPS = 10
-NO_LIMIT = GateSettings(budget=None)
+NO_LIMIT = GateSettings(depth=Depth.FULL)
 Simulator = Callable[[Case], RunSummary]
 
 
@@ -67,6 +68,7 @@ STAGES = build_stages(
     (),
 )
 ALL_RUNS = 2 + 28 + 4 * STEPS + 2
+STANDARD_RUNS = 2 + 16 + 2 * STEPS
 
 
 def get_stuck(case: Case) -> RunSummary:
@@ -133,6 +135,7 @@ def test_run_is_not_counted_if_its_control_run_is_interrupted() -> None:
 
     result = run_gate(stall_at_first_steps, find_exemption=interrupt)
     assert (result.runs, result.exempt_runs, result.failures) == (ALL_RUNS - 4, 0, ())
+    assert result.verdict == INCONCLUSIVE
 
 
 def test_failure_is_reported_with_run_that_also_fails_in_new_lab() -> None:
@@ -148,26 +151,49 @@ def test_gate_is_inconclusive_if_no_failure_recurs_in_new_lab() -> None:
     assert (result.verdict, result.failures, result.unrepeatable_runs) == (INCONCLUSIVE, (), 4)
 
 
-@pytest.mark.parametrize("limit", ["budget", "runs"])
-@pytest.mark.parametrize(
-    ("required", "allowed_runs", "reached"),
-    [(None, 24, LESS), (FIRST_ROUND, 24, FIRST_ROUND), (FIRST_ROUND, 2 + STEPS, LESS), (ALL, ALL_RUNS, ALL)],
-)
-def test_required_coverage_is_reached_if_it_fits_in_limit(
-    limit: str, required: str | None, allowed_runs: int, reached: str
-) -> None:
+def list_cases(settings: GateSettings, seconds_per_run: float = 1.0) -> tuple[list[Case], GateResult]:
     cases: list[Case] = []
+    settings = replace(settings, started_at=0.0, clock=lambda: len(cases) * seconds_per_run)
 
-    def simulate(case: Case) -> RunSummary:
-        cases.append(case)
-        return succeed(case)
+    def run(waiting: Iterator[Case]) -> Iterator[RunSummary]:
+        for case in takewhile(lambda _: not settings.is_expired(), waiting):
+            cases.append(case)
+            yield succeed(case)
 
-    # The clock advances by one second per run.
-    settings = GateSettings(budget=None, clock=lambda: len(cases), min_coverage=required)
-    result = run_gate(simulate, replace(settings, **{limit: allowed_runs}))
-    assert result.coverage_level == reached
-    assert result.verdict == (PASSED if required in (None, reached) else INCONCLUSIVE)
-    assert len(cases) == len(set(cases))
+    runner = StageRunner(STAGES, settings, lambda *_: None, 0.0)
+    runner.run_cases(run)
+    return cases, runner.result(SUBJECT, "")
+
+
+def test_default_is_standard_list_at_any_speed() -> None:
+    cases, result = list_cases(GateSettings(), seconds_per_run=3600.0)
+    assert cases == list_cases(GateSettings(depth=Depth.STANDARD, budget=1e6))[0]
+    assert (len(cases), result.verdict, result.has_first_round) == (STANDARD_RUNS, PASSED, True)
+
+
+def test_each_depth_includes_previous_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.gate.settings.QUICK_RUNS", 9)
+    quick, standard, full = (list_cases(GateSettings(depth=depth))[0] for depth in Depth)
+    assert set(quick) < set(standard) < set(full)
+    assert (len(quick), len(full), len(set(full))) == (1 + 9, ALL_RUNS, ALL_RUNS)
+
+
+def test_runs_cannot_extend_quick_list() -> None:
+    assert [GateSettings(depth=Depth.QUICK, runs=runs).run_limit for runs in (5, 5000)] == [5, QUICK_RUNS]
+
+
+@pytest.mark.parametrize(("runs", "faults"), [(1, 1), (2, 1), (3, 2), (12, 8), (STANDARD_RUNS - 1, 2 * STEPS)])
+def test_run_limit_selects_from_list_and_reaches_faults(runs: int, faults: int) -> None:
+    cases, result = list_cases(GateSettings(runs=runs))
+    assert cases == [case for case in list_cases(GateSettings())[0] if case in cases]
+    assert (len(cases), sum(bool(case.planned_faults) for case in cases)) == (1 + runs, faults)
+    assert result.verdict == PASSED
+
+
+def test_timeout_without_baseline_is_inconclusive_at_any_run() -> None:
+    verdicts = {list_cases(GateSettings(budget=seconds))[1].verdict for seconds in range(1, STANDARD_RUNS)}
+    assert verdicts == {INCONCLUSIVE}
+    assert list_cases(GateSettings(budget=STANDARD_RUNS + 1))[1].verdict == PASSED
 
 
 def test_gate_stops_after_failure_without_fault() -> None:
@@ -182,14 +208,14 @@ def test_fault_without_effect_is_retried_on_other_node_and_is_not_coverage() -> 
         )
         return replace(succeed(case), verdict=Verdict.VOID) if has_no_effect else succeed(case)
 
-    only_first_tries = run_gate(simulate, GateSettings(budget=None, runs=2 + 2 * STEPS, min_coverage=FIRST_ROUND))
+    only_first_tries = run_gate(simulate, GateSettings(runs=STANDARD_RUNS - 1))
     assert (only_first_tries.verdict, only_first_tries.coverage[0]) == (INCONCLUSIVE, 0)
-    result = run_gate(simulate, GateSettings(budget=None, runs=2 + 4 * STEPS, min_coverage=FIRST_ROUND))
+    result = run_gate(simulate, GateSettings())
     assert (result.verdict, result.coverage) == (PASSED, (2 * (STEPS - 1), 2 * (STEPS - 1)))
 
 
-def test_gate_is_inconclusive_if_worker_loses_run_of_required_round() -> None:
-    runner = StageRunner(STAGES, replace(NO_LIMIT, min_coverage=FIRST_ROUND), lambda *_: None, 0.0)
+def test_gate_is_inconclusive_if_worker_loses_run() -> None:
+    runner = StageRunner(STAGES, GateSettings(), lambda *_: None, 0.0)
     runner.run_cases(lambda cases: (succeed(case) for case in cases if case.planned_faults[:1] != (build_fault(4),)))
     result = runner.result(SUBJECT, "")
     assert result.verdict == INCONCLUSIVE
@@ -201,7 +227,7 @@ def test_gate_is_inconclusive_if_worker_loses_run_of_required_round() -> None:
     [
         (GateSettings(budget=None, runs=12), True),
         (GateSettings(budget=None, selection=CaseSelection(faults=("crash",))), True),
-        (GateSettings(budget=None, runs=24, min_coverage=FIRST_ROUND), False),
+        (GateSettings(), False),
         (NO_LIMIT, False),
     ],
 )

@@ -191,15 +191,13 @@ def test_project_file_states_cluster(files: Path, name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("line", "options"), [(0, ()), (1, ("--pull-request",))], ids=["comparison", "pull request"])
-def test_approval_still_approves(
-    files: Path, line: int, options: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize("line", [0, -1], ids=["comparison", "pull request"])  # Only 0.9.0 printed two digests.
+def test_approval_still_approves(files: Path, line: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(files / "project")
     path = Path("gate-approvals.txt")
     approval = path.read_text(encoding="utf-8").splitlines()[line]
     path.write_text(approval, encoding="utf-8")
-    result = ovnswap(*GATE, *options)
+    result = ovnswap(*GATE)
     assert result.exit_code == ExitCode.OK, result.output
     against = json.loads(result.stdout)["subjects"][0]["against"]
     assert (against["approvalDigest"], against["approval"]) == (approval.split()[0], "gate-approvals.txt:1 (reviewed)")

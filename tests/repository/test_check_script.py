@@ -171,7 +171,7 @@ def test_nightly_requires_first_round_of_each_change(checkout: Path, failing: st
     assert run(checkout, "ci/check.sh nightly first-round")[0] == expected
     assert [line.split()[1] for line in log(checkout)] == ["guarded:remove", "guarded:add", "guarded:replace"]
     for line in log(checkout):
-        assert "--at-least first-round" in line
+        assert "--depth standard" in line
         assert f"--kube-ovn {TODAY.kube_ovn} " in line
 
 

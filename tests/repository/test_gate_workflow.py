@@ -345,7 +345,6 @@ def test_workflow_budget_is_at_most_half_of_job_limit(path: str) -> None:
     job = yaml.safe_load((ROOT / path).read_text(encoding="utf-8"))["jobs"]["gate"]
     (command,) = (step["run"] for step in job["steps"] if "--time-budget" in step.get("run", ""))
     (minutes,) = re.findall(r"--time-budget (\d+)m", command)
-    assert command.startswith("ci/gate.sh") or "--share-budget" in command
     assert int(minutes) <= job["timeout-minutes"] / 2
 
 

@@ -118,8 +118,8 @@ def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=(V1_13_OVS_3_1,)))
     assert result.execution_method.startswith(INTERPRETED)
     assert numbers_in(result.execution_method) == [5]
-    (failure,) = (failure for failure in result.failures if failure.stages == ("faults",))
-    assert any(reason.startswith("P4") for reason in failure.shortest_run.reasons)
+    with_fault = [failure.shortest_run for failure in result.failures if failure.stages == ("faults",)]
+    assert any(reason.startswith("P4") for run in with_fault for reason in run.reasons)
 
 
 @pytest.mark.slow

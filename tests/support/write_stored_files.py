@@ -105,7 +105,7 @@ def write_rehearsals() -> None:
 
 
 def write_project() -> None:
-    """Write ``ovnswap.toml``, and an approval of each kind for a plan that has lost its backups."""
+    """Write ``ovnswap.toml``, and an approval for a plan that has lost its backups."""
     with TemporaryDirectory() as scratch:
         run("init", scratch, *RELEASE_OPTIONS[:4])
         config = Path(scratch, "ovnswap.toml").read_text(encoding="utf-8")
@@ -116,12 +116,9 @@ def write_project() -> None:
         base = load(Path("base.json").read_text(encoding="utf-8"))
         changed = replace(base, steps=tuple(step for step in base.steps if not isinstance(step, Backup)))
         Path("changed.json").write_text(json.dumps(changed.as_dict(), indent=1), encoding="utf-8")
-        digests = []
-        for options, key in (((), "against"), (("--pull-request",), "pullRequest")):
-            digests.append(json.loads(run(*GATE, *options, exit_code=1))["subjects"][0][key]["approvalDigest"])
-        Path("gate-approvals.txt").write_text("".join(f"{digest} reviewed\n" for digest in digests), encoding="utf-8")
+        digest = json.loads(run(*GATE, exit_code=1))["subjects"][0]["pullRequest"]["approvalDigest"]
+        Path("gate-approvals.txt").write_text(f"{digest} reviewed\n", encoding="utf-8")
         run(*GATE)
-        run(*GATE, "--pull-request")
     # Projects that were created before this key existed lack it.
     Path("without-applies-to.toml").write_text(re.sub(r"(?m)^applies-to.*\n", "", config), encoding="utf-8")
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,7 +15,7 @@ from harness.cli.inputs import programs
 from harness.cli.inputs.files import is_existing_input
 from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
 from harness.cli.inputs.programs import read_file
-from harness.cli.options.budget import at_least_option
+from harness.cli.options.budget import depth_option
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
@@ -41,12 +41,7 @@ from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
 from harness.gate import corpus_stage
-from harness.gate.baselines.approvals import (
-    PullRequestApproval,
-    add_expired_approvals,
-    apply_approvals,
-    parse_approvals,
-)
+from harness.gate.baselines.approvals import PullRequestApproval, add_expired_approvals, parse_approvals
 from harness.gate.baselines.inheritance import inherit_gaps
 from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.gate.changed_files import ChangedSettings, select_procedures
@@ -59,11 +54,12 @@ from harness.gate.report.mutants import format_mutation_scores, mutants_data
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult, overall_exit_code
-from harness.gate.settings import CaseSelection, GateSettings, PullRequest, Shard
+from harness.gate.settings import QUICK_RUNS, CaseSelection, GateSettings, PullRequest, Shard
 from harness.gate.subject import Subject, UnusableBaseline, match_built_in_procedures
 from harness.operations.settings import state_directory
 from harness.pasted.collect import is_cluster_file
 from harness.project.find import CONFIG_FILE
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.worker_pool import connect_workers
 from harness.report import json_data
@@ -74,10 +70,9 @@ from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
 from harness.util.signals import stop_on_signals
 
-DEFAULT_BUDGET, DEFAULT_MUTANTS_BUDGET = "60s", "600s"
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 
-_SELECTION_OPTIONS = ("faults", "shard", "dask", "pull_request")
+_SELECTION_OPTIONS = ("faults", "shard", "dask")
 _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
 
 
@@ -87,14 +82,8 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     "--against",
     "base",
     metavar="BASE",
-    help="Compare the steps and the runs with this runbook or procedure, and fail if the result is worse. "
+    help="Compare the steps and the runs with this runbook or procedure, and fail only if the result is worse. "
     f"To accept an intended difference, add the digest that the gate prints to ./{APPROVALS_FILE}.",
-)
-@click.option(
-    "--pull-request",
-    is_flag=True,
-    help="Run a fixed list of cases, and fail only for failures that BASE does not have and that are not approved. "
-    "--time-budget is then only a timeout.",
 )
 @click.option(
     "--node", default="", metavar="NAME", help="The target node, for a runbook written for a specific cluster."
@@ -135,22 +124,22 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     metavar="RELEASE",
     help="Test only this OVS release. Default: the one that the Kube-OVN release ships.",
 )
-@click.option(
-    "--time-budget",
-    metavar="60s|all",
-    help=f"Simulation time limit for each runbook, plan or procedure. Default: {DEFAULT_BUDGET}; "
-    f"{DEFAULT_MUTANTS_BUDGET} with --mutants; no limit with --runs or --pull-request.",
+@depth_option(
+    Depth.STANDARD,
+    f"The fixed list of cases to run. standard injects each fault type at each step, quick is {QUICK_RUNS} runs of "
+    "that list, and full runs every case.",
 )
-@click.option(
-    "--share-budget", is_flag=True, help="Divide --time-budget equally among all runbooks, plans and procedures."
-)
-@at_least_option
 @click.option(
     "--runs",
     type=click.IntRange(1),
     metavar="N",
-    help="Limit the runs of each runbook, plan or procedure to N. Each stage gets at least one run, so a small N gives "
-    "up to five more. The selection is deterministic.",
+    help="After one fault-free run for each release and hazard, run only N cases of the list, "
+    "of which two thirds are its first single faults.",
+)
+@click.option(
+    "--time-budget",
+    metavar="DURATION",
+    help="Timeout for the whole command, such as 30m. It does not select cases. Default: none.",
 )
 @click.option(
     "--faults",
@@ -248,6 +237,7 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     "the procedures below DIR that import or read them.",
 )
 @click.option("--base-directory", type=click.Path(path_type=Path), hidden=True)  # For ci/gate.sh.
+@click.option("--pull-request", "--share-budget", is_flag=True, hidden=True, expose_value=False)  # For ci/gate.sh.
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
@@ -258,24 +248,24 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     package.module:function. The function is imported from the current directory and runs without a sandbox.
 
     The gate simulates each argument on the cluster that ovnswap.toml or the options state, or else on the newest
-    examined releases. Until the time budget expires, it tests fault-free runs, single faults, known failures, random
-    schedules and pairs of faults. The most revealing faults run first, and the default budget covers only a sample of
-    them. It then replays the worst run on real ovsdb-server processes. The runs decide, and lint only adds warnings.
+    examined releases. It runs a fixed list of cases: fault-free runs, random schedules, single faults and known
+    failures. The most revealing faults run first. It then replays the worst run on real ovsdb-server processes. The
+    runs decide, and lint only adds warnings.
 
     Documents and shell scripts are interpreted as written, with each ARGUMENT, on clusters that have the nodes they
     name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap
     sandbox. Without one, they are only analyzed.
 
-    With --pull-request, the cases do not depend on the time, and each failed case is repeated on BASE. A failure that
-    BASE has too is a warning, unless it loses writes.
+    With --against, each failed case is repeated on BASE. A failure that BASE has too is a warning, unless it loses
+    writes.
 
     With --mutants, the gate injects one bug at a time, and counts the mutants that it fails in a short test. Add
     --against to measure it with a baseline. --runs N samples N mutants. The exit code is 1 if the gate fails fewer than
     95% of the non-equivalent mutants, which is usual without a baseline.
 
-    Exit codes: 0 passed within the time budget, 1 failed (a failed run, an unreadable line, or worse than BASE),
-    2 invalid input, 7 inconclusive (too few runs for a verdict or for --at-least, a timeout with --pull-request, no
-    effective fault, a failure that did not repeat, or a change to the cluster that was not simulated), 130 interrupted.
+    Exit codes: 0 passed, 1 failed (a failed run, an unreadable line, or worse than BASE), 2 invalid input,
+    7 inconclusive (a timeout, no effective fault, a failure that did not repeat, or a change to the cluster that was
+    not simulated), 130 interrupted.
     """
     options = GateOptions.from_params(context.params | {"form": context.params["form"] or "text"})
     check_writable(options.path)
@@ -331,17 +321,14 @@ def _print_affected(changed: Sequence[str], root: Path, base: Path | None, optio
 def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSettings) -> ExitCode:
     # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
     approvals = parse_approvals(read_file_start(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
-    if options.share_budget and settings.budget is not None:
-        count = sum(job.gated.procedure_count for job in jobs)
-        settings = replace(settings, budget=settings.budget / max(count, 1))
     results: list[GateResult] = []
     with connect_workers(options.dask) if options.dask else nullcontext() as pool, stop_on_signals() as stop:
         for job in jobs:
             selected = replace(_with_releases(settings, job.options), should_stop=stop, pool=pool)
-            if options.pull_request:
+            if job.baseline is not None or options.base_directory is not None:
                 selected = replace(selected, pull_request=PullRequest(approvals, options.base_directory))
             with use_stubs(job.stubs):
-                results += _approve(job.run(selected), job, selected, approvals)
+                results += _approve(job.run(selected), job, selected)
             if stop.signal_received:
                 break
     results = add_expired_approvals(results, PullRequest(approvals, options.base_directory))
@@ -362,22 +349,15 @@ def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
 
 def _build_settings(options: GateOptions) -> GateSettings:
     directory = options.corpus or corpus_stage.find_default_corpus()
-    if options.mutants:
-        default_budget = DEFAULT_MUTANTS_BUDGET
-    elif options.runs or options.pull_request:
-        default_budget = "all"  # These options select the cases, and a busy machine must not reduce them.
-    else:
-        default_budget = DEFAULT_BUDGET
     return GateSettings(
-        budget=options.budget_seconds(default_budget),
-        is_budget_strict=bool(options.time_budget),
+        depth=options.depth,
+        budget=options.budget_seconds,
         runs=options.runs,
         jobs=options.jobs or os.cpu_count() or 1,
         corpus=corpus_stage.load_corpus(directory) if directory is not None else (),
         max_real_replays=options.replays,
         time_scale=options.time_scale,
         strict=options.strict,
-        min_coverage=options.at_least,
         selection=_build_selection(options),
     )
 
@@ -387,21 +367,16 @@ def _build_selection(options: GateOptions) -> CaseSelection:
     return CaseSelection(tuple(dict.fromkeys(names)), Shard() if options.shard is None else Shard.parse(options.shard))
 
 
-def _approve(
-    results: Sequence[GateResult], job: GateJob, settings: GateSettings, approvals: Mapping[str, str]
-) -> Iterator[GateResult]:
-    """Yield ``results`` with ``approvals`` applied. Only a pull request can be approved without a baseline."""
+def _approve(results: Sequence[GateResult], job: GateJob, settings: GateSettings) -> Iterator[GateResult]:
+    """Yield ``results`` with the approvals applied. Only a pull request can be approved without a baseline."""
     baseline = job.baseline
     for result in results:
-        compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
-        if settings.pull_request is not None:
-            approval = PullRequestApproval(result.subject, compared, settings)
-            yield approval.apply(_inherit_gaps(result, job, settings.pull_request))
-        elif compared is not None:
-            # Stored approvals cover the plans for the other releases too.
-            yield apply_approvals(result, compared, settings.all_profiles, approvals)
-        else:
+        if settings.pull_request is None:
             yield result
+            continue
+        compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
+        approval = PullRequestApproval(result.subject, compared, settings)
+        yield approval.apply(_inherit_gaps(result, job, settings.pull_request))
 
 
 def _inherit_gaps(result: GateResult, job: GateJob, pull_request: PullRequest) -> GateResult:
@@ -414,9 +389,8 @@ def _inherit_gaps(result: GateResult, job: GateJob, pull_request: PullRequest) -
 
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
-    gate_options.reject_options(
-        "--controller", "accept_stall", "as_is", "at_least", "mutants", "node", "share_budget", "strict", "verb"
-    )
+    gate_options.reject_options("--controller", "accept_stall", "as_is", "mutants", "node", "strict", "verb")
+    gate_options.reject_depth("--controller")
     gate_options.reject_options("--controller", *_SELECTION_OPTIONS)
     make_directory(gate_options.report, _REPORT_FILES)
     if reason := programs.unavailable_reason():
@@ -427,7 +401,7 @@ def _run_controller(command: str, events: Sequence[str], gate_options: GateOptio
 
     manifests = gate_options.manifests and gate_options.manifests.absolute()
     controller = Controller(command, Path.cwd(), manifests, gate_options.max_stall)
-    budget, spec = gate_options.budget_seconds(), gate_options.program_lab
+    budget, spec = gate_options.budget_seconds, gate_options.program_lab
     option_values = [
         (name, getattr(gate_options, name))
         for name in ("controller", "manifests", "members", "kubernetes", "kube_ovn", "ovs", "max_stall")
@@ -486,12 +460,10 @@ def run_mutation_tests(
 
     ``resolve`` returns the options for one of the ``subjects``, if they differ from ``options``.
     """
-    options.reject_options("--mutants", "share_budget", *_SELECTION_OPTIONS)
-    if options.at_least or options.form not in ("text", "json"):
-        raise BadInput(
-            "--mutants does not support --at-least, or formats other than text and json",
-            todo="remove those options",
-        )
+    options.reject_options("--mutants", *_SELECTION_OPTIONS)
+    options.reject_depth("--mutants")
+    if options.form not in ("text", "json"):
+        raise BadInput(f"-o {options.form} is not supported with --mutants", todo="use -o text or -o json")
     chosen, scores = list[tuple[Subject, Subject | None, GateSettings]](), list[scoring.MutationScore]()
     for text in subjects:
         own = resolve(text) if resolve is not None else options

@@ -73,11 +73,6 @@ class GateInput:
     rejected: GateResult | None = None
     """The failed result for an exported plan that cannot be run, because ovnswap does not understand an edit to it."""
 
-    @property
-    def procedure_count(self) -> int:
-        """The number of procedures that the gate runs for this argument."""
-        return 1 if self.program is not None else len(self.subjects)
-
     def select_baseline(self, candidate: Subject) -> Subject:
         """Return the procedure of this argument with which to compare ``candidate``.
 
@@ -310,17 +305,8 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
 
 
 def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> str:
-    limits = []
-    if settings.runs:
-        limits.append(count_noun(settings.runs, "run"))
-    if settings.budget is not None:
-        limits.append(f"{settings.budget:g} s")
-    labels = ", ".join(subject.label for subject in subjects)
-    each = " for each" if len(subjects) > 1 else ""
-    if settings.uses_fixed_list:
-        timeout = f", with a timeout of {settings.budget:g} s{each}" if settings.budget is not None else ""
-        return f"gating {labels}: the fixed list of cases{timeout}"
-    return f"gating {labels}: the budget is {' or '.join(limits) or 'unlimited'}{each}"
+    limit = f", limited to {count_noun(settings.runs, 'run')}" if settings.runs else ""
+    return f"gating {', '.join(subject.label for subject in subjects)}: {settings.depth} depth{limit}"
 
 
 def _to_recovery_script(subject: Subject) -> Subject:
@@ -355,7 +341,7 @@ def load_job(name: str, resolver: OptionResolver) -> GateJob:
         gated = _load_input(name, options)
         gated.check_size(options.members)
     job, base = GateJob(name, gated, options, stubs), options.base_directory
-    if base is None or not options.pull_request:
+    if base is None:
         return job if options.base is None else replace(job, baseline=_load_baseline(options.base, options))
     against, previous_name = options.base, None
     if against is None:

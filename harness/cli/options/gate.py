@@ -21,6 +21,7 @@ from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE, find_config, list_config_directories
 from harness.project.stated_cluster import StatedCluster, select_stated_cluster
+from harness.rehearsal.depth import Depth
 from harness.report.rehearsal.lab import format_uncopied
 from harness.util.files import display_name
 
@@ -38,7 +39,7 @@ class GateOptions(OptionGroup):
     kube_ovn: str | None
     ovs: str | None
     time_budget: str | None
-    at_least: str | None
+    depth: Depth
     runs: int | None
     jobs: int | None
     replays: int
@@ -60,7 +61,6 @@ class GateOptions(OptionGroup):
     """The arguments after ``--``."""
     profiles: tuple[Versions, ...] = ()
     """The combinations of releases that decide the verdict."""
-    share_budget: bool = False
     accept_stall: bool = False
     faults: str | None = None
     shard: str | None = None
@@ -76,7 +76,6 @@ class GateOptions(OptionGroup):
     """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
     down: str | None = None
     """The member that is down from the start, according to the procedure's table."""
-    pull_request: bool = False
     base_directory: Path | None = None
     """A copy of the current directory from the base commit, which ci/gate.sh provides."""
 
@@ -99,10 +98,15 @@ class GateOptions(OptionGroup):
             kubernetes=self.kubernetes, kube_ovn=self.kube_ovn, ovs=self.ovs, time_scale=self.time_scale
         )
 
-    def budget_seconds(self, default: str = "all") -> float | None:
-        """Return ``--time-budget`` in seconds, or None if it is ``all``. Use ``default`` if the option is not set."""
-        value = self.time_budget or default
-        return None if value == "all" else parse_duration(value)
+    @property
+    def budget_seconds(self) -> float | None:
+        """The timeout in seconds, or None if ``--time-budget`` is not set or is ``all``."""
+        return None if self.time_budget is None or self.time_budget == "all" else parse_duration(self.time_budget)
+
+    def reject_depth(self, mode: str) -> None:
+        """Raise :class:`BadInput` if a depth was selected, because the flag ``mode`` has its own list of cases."""
+        if self.depth is not Depth.STANDARD:
+            raise BadInput(f"--depth has no effect with {mode}", todo="remove the option, or use --runs")
 
     def reject_options(self, mode: str, *names: str) -> None:
         """Raise :class:`BadInput` if an option in ``names`` is set. These have no effect with the flag ``mode``."""

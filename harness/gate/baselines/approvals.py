@@ -2,7 +2,7 @@
 
 An approval is a line in a file that is committed and reviewed with the change. Its digest covers both versions of the
 procedure, so the line does not approve any later edit. It never applies to a lint finding that the procedure has
-without a baseline. It applies to failed runs and gaps only in a pull request, and never to a lost write.
+without a baseline. Nor does it apply to a lost write.
 """
 
 from __future__ import annotations
@@ -55,22 +55,6 @@ def parse_approvals(content: bytes) -> dict[str, str]:
     return approvals
 
 
-def apply_approvals(
-    result: GateResult, baseline: Subject, profiles: Sequence[Versions], approvals: Mapping[str, str]
-) -> GateResult:
-    """Return ``result`` with its difference from ``baseline`` approved, if ``approvals`` has the digest for it.
-
-    Without an approval, the result offers the digest if the difference is the only reason why the gate fails.
-    """
-    approved = _accept_differences(result)
-    if result.verdict != FAILED or approved.verdict == FAILED:
-        return result
-    digest = _hash_comparison(result.subject, baseline, profiles)
-    if digest in approvals:
-        return replace(approved, approval_digest=digest, approval=approvals[digest])
-    return replace(result, approval_digest=digest)
-
-
 class PullRequestApproval:
     """The approval of a pull request's differences, failures and gaps. ``baseline`` is None for a new procedure.
 
@@ -102,7 +86,7 @@ class PullRequestApproval:
         digest = self._comparison_digest
         if digest and digest in self._approvals and not result.failures and not result.gaps:
             return replace(approved, approval_digest=digest, approval=self._approvals[digest])
-        if result.pull_request.has_missing_runs or result.is_interrupted:
+        if result.has_missing_runs or result.is_interrupted:
             return result  # The reviewer has not seen everything that the digest would approve.
         return replace(result, approval_digest=self._digest)
 

@@ -15,7 +15,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
 from typing import TypeVar
 
 from harness.cluster import CENTRAL, ClusterView
@@ -53,14 +52,12 @@ from harness.procedures.plan import Plan
 from harness.procedures.steps import CheckDirectory, CheckStatus, ClearFiles, ConfirmEnd, Label, Remove, SetEnv, Step
 from harness.procedures.steps.projection import explain_swappable
 from harness.rehearsal import worker_pool
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.worker_pool import StopPredicate
 from harness.runbooks import lint
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
 
 T = TypeVar("T")
-
-FAULT_FREE_STAGES = ("calm", "schedules")
-"""The stages without faults. A failure there cannot be attributed to a fault, so it decides the verdict."""
 
 Reasons = Counter[tuple[str, str]]
 """The reasons for a failed verdict. Each is a pair of ``LINT`` and a rule ID, or of ``RUN`` and a kind of failure."""
@@ -109,10 +106,7 @@ def explain_equivalence(plan: Plan, mutation: str, members: int) -> str:
 
 
 MIN_SCORE_PERCENT = 95.0
-"""The minimum mutation score: the percentage of behavior-changing mutants that the gate must detect.
-
-If testing stops early, the score is also inconclusive unless this percentage of the requested mutants was tested.
-"""
+"""The minimum mutation score: the percentage of behavior-changing mutants that the gate must detect."""
 _RUN_LIMIT = 20
 """The default number of runs that the gate gets for each mutant of a plan, as with ``--runs``."""
 
@@ -125,7 +119,7 @@ class MutationScore:
         total_mutants: The total number of mutants.
         results: The results of the mutants that were tested.
         is_incomplete: Whether the time ran out or testing was stopped.
-        has_too_few_mutants: Whether too few mutants were tested for the score to be meaningful.
+        has_too_few_mutants: Whether some of the requested mutants were not tested, so that the score is inconclusive.
         gated_as: The kind of input that each mutant was passed to the gate as, such as "a Python procedure".
         run_limit: The gate's ``--runs`` for each mutant.
         baseline_name: The gate's ``--against``, or "" if there was no baseline.
@@ -227,12 +221,12 @@ def score_plan_mutants(
     baseline: Subject | None = None,
     run_limit: int = _RUN_LIMIT,
 ) -> MutationScore:
-    """Gate the mutants of the plan ``subject`` within the time budget, and return the mutation score.
+    """Gate the mutants of the plan ``subject``, and return the mutation score.
 
-    Each mutant is gated as with ``--runs RUN_LIMIT``, and with ``--against`` if ``baseline`` is given.
+    Each mutant is gated as with ``--depth full --runs RUN_LIMIT``, and with ``--against`` if ``baseline`` is given.
     ``settings.runs`` limits the number of mutants.
     """
-    is_expired = partial(replace(settings, should_stop=stopped).is_expired, settings.clock())
+    is_expired = replace(settings, should_stop=stopped).is_expired
     subject, baseline = subject.without_export(), baseline and baseline.without_export()  # Mutants are made of steps.
     mutant_gate = _MutantGate.prepare(subject, replace(settings, should_stop=is_expired), baseline, run_limit)
     names = mutant_gate.list_mutations()
@@ -316,7 +310,7 @@ def collect_score(
         total_mutants,
         tuple(latest.values()),
         stopped_early,
-        stopped_early and 100 * len(latest) < MIN_SCORE_PERCENT * requested,
+        stopped_early and len(latest) < requested,
     )
 
 
@@ -351,23 +345,21 @@ class GateVerdict:
 
 
 def limit_settings(settings: GateSettings, run_limit: int) -> GateSettings:
-    """Return the settings of ``ovnswap gate --runs RUN_LIMIT --jobs 1 --replays 0``."""
-    # The runs on other releases cannot change the verdict.
-    return replace(settings, budget=None, runs=run_limit, jobs=1, max_real_replays=0, other_profiles=())
+    """Return the settings of ``ovnswap gate --depth full --runs RUN_LIMIT --jobs 1 --replays 0``."""
+    # Only the full list has pairs of faults. The runs on other releases cannot change the verdict.
+    return replace(
+        settings, depth=Depth.FULL, budget=None, runs=run_limit, jobs=1, max_real_replays=0, other_profiles=()
+    )
 
 
 def gate_mutant(
     mutant: Subject, settings: GateSettings, baseline: Subject | None, original: GateVerdict
 ) -> GateVerdict:
-    """Return the gate's verdict on a mutated plan. Skip the remaining runs as soon as the mutant is certain to fail."""
+    """Return the gate's verdict on a mutated plan. Skip the runs if lint already fails the mutant."""
     try:
         linted = GateVerdict(_count_failing_findings(_lint(mutant, settings, baseline), settings))
         if linted.reasons - original.reasons:
             return linted
-        if not original.reasons:
-            verdict = _gate_until_failure(mutant, settings, baseline)
-            if verdict is not None:
-                return verdict
         return GateVerdict.from_result(gate_plan(mutant, settings, baseline=baseline))
     except OvnswapError as error:
         return GateVerdict(Counter([(RUN, f"error: {error.seen}")] if error.exit_code is ExitCode.FAILED else []))
@@ -389,17 +381,3 @@ def _lint(mutant: Subject, settings: GateSettings, baseline: Subject | None) -> 
 def _count_failing_findings(findings: Iterable[LintFinding], settings: GateSettings) -> Reasons:
     failing_levels = (ERROR, WARNING) if settings.strict else (ERROR,)
     return Counter((LINT, finding.rule) for finding in findings if finding.level in failing_levels)
-
-
-def _gate_until_failure(mutant: Subject, settings: GateSettings, baseline: Subject | None) -> GateVerdict | None:
-    """Run the gate until a fault-free run fails. Return None if it was stopped for a failure that it did not report."""
-    has_failed, failures_before = False, 0
-
-    def note_failure(stage: str, _runs: int, failures: int) -> None:
-        nonlocal has_failed, failures_before
-        has_failed |= stage in FAULT_FREE_STAGES and failures > failures_before
-        failures_before = failures
-
-    stopping = replace(settings, should_stop=lambda: has_failed or settings.should_stop())
-    verdict = GateVerdict.from_result(gate_plan(mutant, stopping, note_failure, baseline=baseline))
-    return None if has_failed and not verdict.reasons else verdict

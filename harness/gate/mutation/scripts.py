@@ -36,7 +36,7 @@ NO_OP_STATEMENTS = {"bash": ":", "sh": ":", "python3": "pass"}
 """The no-op statement for each interpreter."""
 SYNTAX_ERROR = re.compile(r"(?i)syntax *error|unexpected|missing separator")
 _RUN_LIMIT = 8
-"""The number of runs that the gate gets for each mutant, as with ``--runs``. Two of them are fault-free."""
+"""The number of runs that the gate gets for each mutant, as with ``--runs``."""
 
 
 def generate_script_mutants(data: bytes, lines: list[int], no_op: str) -> Iterator[tuple[str, bytes]]:
@@ -60,7 +60,7 @@ def score_script_mutants(
     Testing stops when the time budget runs out. Raise :class:`BadInput` if the original program cannot run, fails or
     changes nothing.
     """
-    is_expired, path = partial(settings.is_expired, settings.clock()), Path(subject.file)
+    is_expired, path = settings.is_expired, Path(subject.file)
     case = Case(script_campaign.SCRIPT_REQUEST, infer_program_lab(subject, notify))
     baseline = run_script(path, case.spec, arguments=subject.arguments)
     if baseline.failures or not baseline.changes:

@@ -71,6 +71,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
         **serialize_uncopied(result.subject.base),
         "maxStallSeconds": result.subject.max_stall,
         "substitution": result.subject.substitution or None,
+        "depth": result.depth.value,
         "partial": result.incomplete_reason or None,
         "coverage": dict(zip(("cellsTried", "cells"), result.coverage, strict=True)),
         "handover": {"runs": result.handover_runs, "skippedSteps": list(result.skipped_steps)},

@@ -24,7 +24,7 @@ def _format_score(score: MutationScore) -> Iterator[str]:
     yield f"mutants:    {score.total_mutants} for {score.label}{partial}"
     if score.gated_as:
         against = f"--against {clean(score.baseline_name)}" if score.baseline_name else "no --against"
-        yield f"gated as:   {score.gated_as}, with --runs {score.run_limit} and {against}"
+        yield f"gated as:   {score.gated_as}, with --depth full --runs {score.run_limit} and {against}"
     if stubs := get_stubs():
         yield f"stubbed:    {', '.join(stub.name for stub in stubs)}"
     by_monitor = f", {score.count(MONITOR)} by the monitor" if score.count(MONITOR) else ""
@@ -52,7 +52,7 @@ def _format_score(score: MutationScore) -> Iterator[str]:
         if result.outcome == SURVIVED
     )
     if score.is_incomplete:
-        yield "stopped:    some runs were skipped. To complete them, pass --time-budget all"
+        yield "stopped:    some runs were skipped. To complete them, remove --time-budget"
     if score.has_too_few_mutants:
         yield f"score:      inconclusive: only {count_noun(tested, 'mutant')} tested. Raise --time-budget"
         return

@@ -44,7 +44,6 @@ from harness.gate.settings import ALL_CASES
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
-from harness.rehearsal.receipt import LESS
 from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command
@@ -193,13 +192,13 @@ def suggest_next_command(result: GateResult) -> str:
     if result.verdict == PASSED:
         if any(run.problem for run in result.other_releases):
             return f"next: state your releases in {CONFIG_FILE}, or with --kube-ovn and --kubernetes; -v for details"
-        if result.coverage_level == LESS:
-            return "next: for every fault at every step, use --at-least first-round --time-budget 15m; -v for details"
+        if not result.has_first_round:
+            return "next: for every fault at every step, use --depth standard without --runs; -v for details"
     elif commands := [*_next_command_lines(result), *_advise_on_unsupported(result)]:
         return commands[0]
     elif result.errors:
         return f"next: ovnswap explain {result.errors[0].rule}"
-    elif result.pull_request is not None and result.pull_request.has_missing_runs:
+    elif result.has_missing_runs:
         return "next: run the gate again with a higher --time-budget, or with more shards"
     return "next: use -v for details, or --report DIR for an HTML report"
 
@@ -308,7 +307,7 @@ def format_approval(result: GateResult) -> list[str]:
     pull_request = result.pull_request
     if pull_request is not None and pull_request.has_lost_writes:
         return ["approve: not possible, because a run loses writes"]
-    if pull_request is not None and pull_request.has_missing_runs and result.verdict == FAILED:
+    if pull_request is not None and result.has_missing_runs and result.verdict == FAILED:
         return [f"approve: not possible, because {clean(result.incomplete_reason)} and other failures may be missing"]
     if result.approval or not result.approval_digest:
         return [f"approved: {clean(regression)}" for regression in result.approved_regressions]
@@ -455,7 +454,7 @@ def summarize_verdict(result: GateResult) -> str:
 
 def _describe_coverage(result: GateResult) -> str:
     tested, combinations = result.coverage
-    if result.coverage_level == LESS:
+    if not result.has_first_round:
         counts = f" ({tested:,} of {combinations:,} combinations)" if combinations else ""
         text = f"this is a sample: not every fault type was tested at every step{counts}"
     elif result.selection == ALL_CASES:

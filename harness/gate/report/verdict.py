@@ -19,7 +19,6 @@ from harness.gate.bash_check import BashOutcome
 from harness.gate.gaps import Gap
 from harness.gate.releases import describe_versions, name_versions
 from harness.gate.result import FAULT_FREE_STAGES, INCONCLUSIVE, PASSED, FailureMode, GateResult
-from harness.rehearsal.receipt import LESS
 from harness.report.rehearsal.brief import WIDTH, Remark, list_disruptions, list_omissions
 from harness.report.rehearsal.lab import list_uncopied_remarks
 from harness.report.wording import format_violation
@@ -101,7 +100,7 @@ def list_pass_remarks(result: GateResult) -> list[Remark]:
 def _list_coverage(result: GateResult) -> Iterator[Remark]:
     label = "sample" if result.is_sample else "coverage"
     tested, combinations = result.coverage
-    if result.coverage_level != LESS:
+    if result.has_first_round:
         yield Remark(label, "every selected combination" if result.is_sample else "every fault type at every step")
     elif combinations:
         counts = f"{tested:,} of {combinations:,}"
