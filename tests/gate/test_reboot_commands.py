@@ -98,10 +98,12 @@ def test_only_root_can_log_in_during_last_five_minutes_before_shutdown(tmp_path:
     logins += [f"ops@{FIRST}", f"root@{THIRD}", f"-l root {THIRD}", THIRD]
     lines = [f"ssh -n ops@{THIRD} sudo shutdown -r +7", f"ssh -n ops@{THIRD} echo in=early", "sleep 125"]
     lines += [f"ssh -n {login} echo in={index}" for index, login in enumerate(logins)]
-    lines += [f"ssh -n root@{THIRD} shutdown -c", f"ssh -n ops@{THIRD} echo in=cancelled"]
+    # With input, the sandbox's ssh goes through the real kubectl and the lab's API server.
+    lines += [f"echo in=piped | ssh ops@{THIRD} cat", f"ssh -n root@{THIRD} shutdown -c"]
+    lines += [f"echo in=cancelled | ssh ops@{THIRD} cat"]
     result = run(tmp_path, *lines, execution_method=execution_method)
     assert re.findall(r"in=(\w+)", result.output) == ["early", "4", "5", "6", "7", "cancelled"]
-    assert result.output.count("System is going down") == 4
+    assert result.output.count("System is going down") == 5
 
 
 def test_script_loses_quorum_if_its_user_cannot_cancel_shutdowns(tmp_path: Path) -> None:

@@ -96,7 +96,7 @@ def test_mention_of_other_system_refuses_only_plans() -> None:
 
 def test_module_name_in_log_of_northd_is_not_container_of_other_system() -> None:
     log = "2026-03-09T11:42:17.204Z|00031|ovn_northd|INFO|OVN SB IDL reconnected, force recompute.\n"
-    assert read(POD_TABLE, NB, SB, log).assumptions == read(POD_TABLE, NB, SB).assumptions
+    assert read(NB, SB, log).assumptions == read(NB, SB).assumptions
 
 
 @pytest.mark.parametrize(
