@@ -297,7 +297,7 @@ def lint_by_running(
     ``book`` is the parsed runbook, if it has already been linted. In that case, only problems from the run are
     reported. Raise :class:`BadInput` if the program cannot run here or changes nothing.
     """
-    case = build_script_case(Path(subject.file), subject.base, None, subject.arguments, notify=notify)
+    case = Case(SCRIPT_REQUEST, infer_program_lab(subject, notify), max_stall=subject.max_stall)
     execution_method = INTERPRETED if book and not can_lint_in_sandbox(book) else ""
     script = Script(Path(subject.file), subject.arguments, subject.data)
     case, baseline = _run_for_lint(replace(script, execution_method=execution_method), case, book)

@@ -1,9 +1,10 @@
-"""The cluster that ovnswap.toml states, for the scenarios and the commands other than the gate."""
+"""The cluster that ovnswap.toml states, and the settings of each procedure."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -11,8 +12,11 @@ from harness.cluster.spec import TODAY, ClusterSpec, override_versions
 from harness.errors import BadInput
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE
+from harness.runbooks.stub_rules import parse_stubs
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
+
+_POWERED_OFF = "node-loss"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +57,24 @@ class StatedCluster:
             todo = f"correct the key file in {self.name}, or run: ovnswap collect | sh >FILE"
             raise BadInput(f"cluster file {self.statement.file} not found", todo=todo)
 
+    def list_options(self) -> tuple[tuple[str, ...], ...]:
+        """Return the options of ``ovnswap rehearse`` that have the same effect as the file, each with its values."""
+        stated = self.statement
+        options = [tuple(chain.from_iterable(self.read_spec().versions.options().items()))]
+        if stated.members:
+            options.append(("--members", str(stated.members)))
+        elif stated.file:
+            options.append(("--from", stated.file))
+        if stated.max_stall:
+            options.append(("--max-stall", f"{stated.max_stall:g}"))
+        options += [("--stub", str(stub)) for stub in parse_stubs(stated.stubs)]
+        options += [("--new-node", node) for node in stated.new_nodes]
+        if stated.down:
+            options.append(("--initial-fault", f"{_POWERED_OFF}@{stated.down}"))
+        if stated.arguments:
+            options.append(("--", *stated.arguments))
+        return tuple(options)
+
     def describe_use(self, values: Mapping[str, object]) -> str:
         """Return the line that reports which ``values`` a run takes from the file. The keys are fields of a table."""
         formats: dict[str, Callable[[Any], str]] = {
@@ -61,7 +83,6 @@ class StatedCluster:
             "kube_ovn": "Kube-OVN {}".format,
             "kubernetes": "Kubernetes {}".format,
             "ovs": "OVS {}".format,
-            "max_stall": "stalls of up to {:g} s".format,
         }
         parts = [describe(values[key]) for key, describe in formats.items() if values.get(key) is not None]
         if not (self.statement.file or self.statement.kube_ovn or values.get("kube_ovn")):
@@ -78,6 +99,25 @@ def select_stated_cluster(config: GateConfig, procedure: str = "") -> StatedClus
     """Return the cluster that the loaded file ``config`` states for ``procedure``."""
     name = config.locate(config.path.name if config.path else CONFIG_FILE)
     return StatedCluster(name, _combine_tables(config, procedure))
+
+
+def override_procedure_settings(stated: Statement, options: Statement) -> Statement:
+    """Return ``stated`` with the arguments, stubs, new nodes and stall limit of the command line's ``options``."""
+    overridden = {stub.partition("=")[0] for stub in options.stubs}
+    return replace(
+        stated,
+        arguments=options.arguments or stated.arguments,
+        stubs=(*(stub for stub in stated.stubs if stub.partition("=")[0] not in overridden), *options.stubs),
+        new_nodes=options.new_nodes or stated.new_nodes,
+        max_stall=options.max_stall or stated.max_stall,
+    )
+
+
+def with_member_down(spec: ClusterSpec, member: str | None) -> ClusterSpec:
+    """Return ``spec`` with ``member``, the value of the key ``down``, powered off from the start."""
+    if member is None or member in spec.down or (_POWERED_OFF, member) in spec.begin:
+        return spec
+    return replace(spec, begin=(*spec.begin, (_POWERED_OFF, member)))
 
 
 def _combine_tables(config: GateConfig, name: str) -> Statement:

@@ -87,6 +87,7 @@ class ReplayArguments:
         members: The stated size of a cluster whose node names come from the file, or 0.
         new_nodes: The values of ``--new-node``.
         uses_sandbox: Whether a script must run in the sandbox, even if the built-in interpreter supports it.
+        stated_options: The options, each with its values, that ovnswap.toml supplies to a replay command.
     """
 
     subject: str
@@ -101,6 +102,7 @@ class ReplayArguments:
     members: int = 0
     new_nodes: tuple[str, ...] = ()
     uses_sandbox: bool = False
+    stated_options: tuple[tuple[str, ...], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from harness.cluster.spec import TODAY, ClusterSpec
 from harness.errors import ExitCode
 from harness.executors.sim.executor import SimulatedExecutor
 from harness.project.config import Statement
+from harness.project.stated_cluster import StatedCluster
 from tests.support.cli import PAGE, ovnswap
 from tests.support.collect.fake_kubectl import create_fake_kubectl
 from tests.support.lab.session import needs_kubectl
@@ -146,7 +147,7 @@ def test_invalid_file_is_error_for_lab(project, config: str) -> None:
     project(config)
     assert ovnswap("status", "--backend", "sim").exit_code == ExitCode.USAGE
     assert succeed("rehearse", "remove", NODE, "--no-faults", "--no-config")
-    assert succeed("rehearse", "remove", "rack3", "--no-faults", "cluster.txt")
+    assert succeed("rehearse", "remove", "rack3", "--no-faults", "cluster.txt", "--no-config")
 
 
 def test_single_run_with_both_releases_keeps_stated_size(project) -> None:
@@ -199,7 +200,7 @@ def test_replay_command_of_runbook_keeps_its_own_cluster(project) -> None:
 
 
 @pytest.mark.parametrize(("config", "node"), [(STATED, NODE), ('[cluster]\nfile = "cluster.txt"', "rack3")])
-def test_replay_command_gives_same_run_inside_and_outside_project(project, config: str, node: str) -> None:
+def test_replay_command_omits_stated_cluster_and_gives_same_run(project, config: str, node: str) -> None:
     def run(*arguments: str):
         return json.loads(succeed(*arguments, "-o", "json").stdout)
 
@@ -208,7 +209,7 @@ def test_replay_command_gives_same_run_inside_and_outside_project(project, confi
     inside = run("rehearse", "remove", node, "--at", "2:before:delay@nb-leader", "--seed", "4")
     assert inside != outside
     assert run(*shlex.split(outside["replay"])[1:]) == outside
-    Path("ovnswap.toml").unlink()
+    assert inside["replay"] == f"ovnswap rehearse remove {node} --seed 4 --at 2:before:delay@nb-leader"
     assert run(*shlex.split(inside["replay"])[1:]) == inside
 
 
@@ -240,30 +241,65 @@ def test_plan_from_cluster_file_records_releases(project) -> None:
     assert (lab["kubeOvn"], lab["kubernetes"]) == ("v1.14.41", "1.31")
 
 
+RESTART = """\
+#!/bin/sh
+kubectl -n kube-system rollout restart deploy/kube-ovn-controller
+kubectl -n kube-system rollout status deploy/kube-ovn-controller
+"""
 KEYS = {
-    "kube_ovn": ('[cluster]\nkube-ovn = "v1.15.24"', "Kube-OVN v1.15.24, OVS"),
-    "kubernetes": ('[cluster]\nkubernetes = "1.33"', "1 spare, Kubernetes 1.33"),
-    "ovs": ('[cluster]\novs = "3.3.5"', "OVS 3.3.5, default timing"),
+    "kube_ovn": ('[cluster]\nkube-ovn = "v1.15.24"', "--kube-ovn v1.15.24"),
+    "kubernetes": ('[cluster]\nkubernetes = "1.33"', "--kubernetes 1.33"),
+    "ovs": ('[cluster]\novs = "3.3.5"', "--ovs 3.3.5"),
     "file": ('[procedures."restart.sh"]\nfile = "cluster.txt"', "--from cluster.txt"),
-    "members": ('[procedures."restart.sh"]\nmembers = 5', "5 members, 1 spare"),
+    "members": ('[procedures."restart.sh"]\nmembers = 5', "--members 5"),
     "max_stall": ("[cluster]\nmax-stall = 77", "--max-stall 77"),
-    "arguments": ('[procedures."restart.sh"]\narguments = ["a"]', "only the gate uses this procedure's arguments"),
-    "stubs": ('[procedures."restart.sh"]\nstubs = ["amtool"]', "only the gate uses this procedure's stubs"),
-    "new_nodes": ('[procedures."restart.sh"]\nnew-nodes = ["cp4"]', "only the gate uses this procedure's new-nodes"),
-    "down": ('[procedures."restart.sh"]\ndown = "cp3"', "only the gate uses this procedure's down"),
+    "arguments": ('[procedures."restart.sh"]\narguments = ["a"]', "-- a"),
+    "stubs": ('[procedures."restart.sh"]\nstubs = ["amtool"]', "--stub amtool"),
+    "new_nodes": ('[procedures."restart.sh"]\nnew-nodes = ["cp4"]', "--new-node cp4"),
+    "down": (f'[procedures."restart.sh"]\ndown = "{NODE}"', f"--initial-fault node-loss@{NODE}"),
 }
 
 
 @pytest.mark.parametrize("key", [field.name for field in fields(Statement)])
-def test_rehearsal_applies_or_reports_every_key(project, key: str) -> None:
-    table, effect = KEYS[key]
-    rollout = "kubectl -n kube-system rollout {} deploy/kube-ovn-controller\n"
-    Path("restart.sh").write_text("#!/bin/sh\n" + rollout.format("restart") + rollout.format("status"))
-    outputs = []
-    for config in ("", table):
-        project(config)
-        outputs.append(succeed("rehearse", "restart.sh", "--as-is", "--no-faults", "-o", "json").output)
-    assert [effect in output for output in outputs] == [False, True], outputs[1]
+def test_rehearsal_applies_every_key_and_replay_omits_it(project, monkeypatch: pytest.MonkeyPatch, key: str) -> None:
+    table, option = KEYS[key]
+    Path("restart.sh").write_text(RESTART)
+    project(table)
+    command = ("rehearse", "restart.sh", "--as-is", "--no-faults")
+    assert json.loads(ovnswap(*command, "-o", "json").stdout)["replay"] == shlex.join(["ovnswap", *command])
+    monkeypatch.setattr(StatedCluster, "list_options", lambda _self: ())
+    assert option in json.loads(ovnswap(*command, "-o", "json").stdout)["replay"]
+
+
+def test_stated_stall_limit_applies_with_cluster_file_argument(project) -> None:
+    command = ("rehearse", "remove", "rack3", "--no-faults", "cluster.txt")
+    project("[cluster]\nmax-stall = 1")
+    assert ovnswap(*command).exit_code == ExitCode.FAILED
+    succeed(*command, "--max-stall", "120")
+
+
+@pytest.mark.parametrize("command", [("rehearse", "--no-faults"), ("lint",)], ids=["rehearse", "lint"])
+def test_script_gets_stated_arguments_and_stubs_unless_overridden(project, command: tuple[str, ...]) -> None:
+    check = '[ "$1-$(ticketctl open)" = east-T7 ] || kubectl -n kube-system scale deploy/ovn-central --replicas=1\n'
+    Path("restart.sh").write_text(RESTART + check)
+    project('[procedures."restart.sh"]\narguments = ["east"]\nstubs = ["ticketctl=T7"]')
+    name, *options = command
+    succeed(name, "restart.sh", *options)
+    assert ovnswap(name, "restart.sh", *options, "--stub", "ticketctl=T8").exit_code == ExitCode.FAILED
+
+
+@pytest.mark.parametrize(("limit", "code"), [(1, ExitCode.FAILED), (300, ExitCode.OK)])
+def test_lint_applies_stated_stall_limit(project, limit: int, code: ExitCode) -> None:
+    Path("restart.sh").write_text(RESTART.replace("kube-ovn-controller", "ovn-central"))
+    project(f'[procedures."restart.sh"]\nmax-stall = {limit}\narguments = ["east"]')
+    result = ovnswap("lint", "restart.sh")
+    assert result.exit_code == code, result.output
+
+
+def test_stated_nodes_are_error_for_procedure_that_selects_its_nodes(project) -> None:
+    project(f'[procedures.guarded]\ndown = "{NODE}"')
+    result = ovnswap("rehearse", "remove", NODE, "--no-faults")
+    assert (result.exit_code, "runs as written" in result.stderr) == (ExitCode.USAGE, True)
 
 
 SCENARIO = """

@@ -15,9 +15,10 @@ from harness.cli.inputs.files import reject_cluster_file
 from harness.cli.inputs.new_cluster import open_lab
 from harness.cli.inputs.programs import check_single_procedure, read_file, warn_unchecked_rollback
 from harness.cli.inputs.runbooks import lab_for_runbook
+from harness.cli.inputs.stated_cluster import read_procedure_settings
 from harness.cli.options.common import files_argument, output_options, source_options
 from harness.cli.options.stubs import select_stubs, stub_option
-from harness.cli.options.values import OptionGroup
+from harness.cli.options.values import OptionGroup, is_option_set
 from harness.cli.output import check_writable, print_message, write
 from harness.cluster import ClusterView
 from harness.cluster.kube_ovn_releases import NEWEST_KUBE_OVN
@@ -33,6 +34,8 @@ from harness.gate.lint_findings import (
 )
 from harness.gate.subject import Subject, plan_to_runbook, translate_plan
 from harness.procedures.plan import is_python_procedure
+from harness.project.config import Statement
+from harness.project.stated_cluster import with_member_down
 from harness.report import json_data
 from harness.runbooks import reader
 from harness.runbooks.formats import exported_plans, source_file
@@ -107,14 +110,15 @@ def lint(context: click.Context, /, **_: object) -> None:
         raise BadInput(f"{options.file} is a Python procedure, and lint reads only files", todo=todo)
     content = read_file(options.file)
     reject_cluster_file(content, options.file, "lint RUNBOOK")
-    select_stubs(context, [options.file])
+    settings = read_procedure_settings(context, context.meta[programs.ARGUMENTS])
+    select_stubs(context, settings.stubs, [options.file])
     source = ClusterSource.from_context(context)
     if source.stated_file:  # Check the runbook against that file, as if it were an argument.
         source = replace(source, backend=None, files=(source.stated_file,), unnamed=False)
     source = _start_before_upgrade(source, content)
     warn_unchecked_rollback(content, options.file)
     with parsing_file(options.file):
-        procedures, findings, releases = _read_or_run(context, source, content, options)
+        procedures, findings, releases = _read_or_run(context, source, content, options, settings=settings)
     code = lint_exit_code(findings, strict=options.strict)
     reason = explain_not_simulated(findings) if code is ExitCode.INCONCLUSIVE else ""
     if options.form == "json":
@@ -140,7 +144,7 @@ def _start_before_upgrade(source: ClusterSource, content: bytes) -> ClusterSourc
 
 
 def _read_or_run(
-    context: click.Context, source: ClusterSource, content: bytes, options: LintOptions
+    context: click.Context, source: ClusterSource, content: bytes, options: LintOptions, *, settings: Statement
 ) -> tuple[list[Runbook], list[LintFinding], list[str]]:
     """Return the runbook's procedures, the findings, and the Kube-OVN releases on which the file ran.
 
@@ -157,8 +161,10 @@ def _read_or_run(
         [primary for primary, _ in bound],
         [finding for primary, view in bound for finding in runbook_lint(primary, view)],
     )
-    arguments, primary = context.meta[programs.ARGUMENTS], None
-    if parse_error is None:
+    arguments, primary = settings.arguments, None
+    if settings.new_nodes or settings.down:  # The analysis would select the nodes itself.
+        should_run = True
+    elif parse_error is None:
         unclear = [line for procedure in procedures for line in procedure.unclear if not line.fails]
         should_run = (
             (is_program or _has_only_unknown_commands(procedures, findings))
@@ -192,9 +198,14 @@ def _read_or_run(
             base = build_lab_spec(context, source, is_input_described=True)
             if primary:
                 base = _minimal_lab(base, bound[0][1], f"{content.decode(errors='replace')} {node}")
-            executed, run_findings = lint_by_running(
-                Subject.program(file, content, base, arguments), primary, print_message
+            is_size_stated = is_option_set(context, "members")
+            program = replace(
+                Subject.program(file, content, with_member_down(base, settings.down), arguments),
+                stated_members=base.members if is_size_stated and primary is None else 0,
+                new_nodes=settings.new_nodes,
+                max_stall=settings.max_stall,
             )
+            executed, run_findings = lint_by_running(program, primary, print_message)
             kept = _lint_after_runs(replace(primary, verb=executed.verb), bound[0][1], run_findings) if primary else []
             return [executed], sorted([*kept, *run_findings], key=lambda one: one.line), [base.versions.kube_ovn]
         except BadInput as error:

@@ -21,6 +21,7 @@ from harness.cli.inputs.lab_spec import build_lab_from_source
 from harness.cli.inputs.new_cluster import copy_to_lab
 from harness.cli.inputs.programs import ARGUMENTS, PassthroughCommand
 from harness.cli.inputs.rehearsal_lab import find_recorded_releases, select_leaders, with_plan_size
+from harness.cli.inputs.stated_cluster import list_stated_options, read_procedure_settings
 from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.budget import depth_option, parse_duration, start_timeout
 from harness.cli.options.common import (
@@ -49,6 +50,8 @@ from harness.emulator.stubs import describe_stubs, get_stubs
 from harness.errors import BadInput, ExitCode, OvnswapError, WaitTimeout, parsing_file
 from harness.procedures.plan import API_VERSION, Plan, load
 from harness.procedures.request import PlanRequest, build_plan
+from harness.project.config import Statement
+from harness.project.find import CONFIG_FILE
 from harness.rehearsal import receipt, single_run
 from harness.rehearsal.campaign import BaselineFailed, RehearsalRequest, ReplayArguments, request_for_plan
 from harness.rehearsal.case import Case, PlannedFault
@@ -165,7 +168,7 @@ _options = combine_options(
             help="Start with these members as the leaders of nb and sb. Default: the leaders in the cluster file.",
         ),
         max_stall_option,
-        click.option("--no-config", is_flag=True, help="Ignore ovnswap.toml, as replay commands do."),
+        click.option("--no-config", is_flag=True, help="Ignore ovnswap.toml."),
         click.option(
             "--pace", type=click.FloatRange(0, 3600), default=0.0, help="Delay between steps, in cluster seconds."
         ),
@@ -224,13 +227,15 @@ def saved(
     context: click.Context, /, file: str, node: str, verb: str | None, as_is: bool, check: Path | None, **_: object
 ) -> None:
     """Rehearse a saved plan or a runbook in a matching lab."""
-    select_stubs(context, [file])
+    settings = read_procedure_settings(context, context.meta[ARGUMENTS])
+    as_is = as_is or (not node and check is None and _must_run_as_written(file, settings))
     if context.params["new_nodes"] and (node or not as_is):
         raise BadInput("--new-node applies only to a script that runs as written", todo="use --as-is without --node")
     if context.params["use_sandbox"] and (node or not as_is):
         raise BadInput("--use-sandbox applies only to a script that runs as written", todo="use --as-is without --node")
     if as_is:
-        _run_as_is(context, file, verb, node)
+        select_stubs(context, settings.stubs, [file])
+        _run_as_is(context, file, settings, verb=verb, node=node)
         return
     text = TextFiles().read(file, "PLAN")
     name = "stdin" if file == "-" else file
@@ -238,7 +243,9 @@ def saved(
     with parsing_file(name):
         saved = plan_as_json(text)
         plan = load(saved, name) if saved.lstrip().startswith("{") else None
-    if get_stubs() and (plan is not None or is_export(text.encode())):
+    if plan is None and not is_export(text.encode()):
+        select_stubs(context, settings.stubs, [file])
+    elif context.params["stub"]:
         raise BadInput("--stub has no effect with a saved or exported plan", todo="remove the option")
     if check is not None:
         if plan is None:
@@ -259,6 +266,34 @@ def saved(
     _rehearse(context, None, runbook=SelectedRunbook(text.encode(), name, node, verb or "", plan=plan), file=file)
 
 
+def _must_run_as_written(file: str, settings: Statement) -> bool:
+    """Return whether ``file`` has settings that its analysis would ignore. The gate then runs it as written too."""
+    has_stated_nodes = bool(settings.new_nodes or settings.down)
+    if not (has_stated_nodes or settings.arguments) or not Path(file).is_file():
+        return False
+    content = source_file.read_file_start(file)
+    if source_file.is_saved_plan(content) or is_export(content):
+        return False
+    return has_stated_nodes or source_file.is_program(file)
+
+
+def _reject_stated_nodes(settings: Statement) -> None:
+    if settings.new_nodes or settings.down:
+        raise BadInput(
+            f"the keys new-nodes and down in {CONFIG_FILE} need a file that runs as written",
+            why="a plan, a Python procedure and --node select the nodes themselves",
+            todo="remove these keys, and state a cluster file with the key file",
+        )
+
+
+def _list_omitted_options(context: click.Context, source: ClusterSource) -> tuple[tuple[str, ...], ...]:
+    """Return the options that replay commands omit. Input files and recorded releases replace the stated cluster."""
+    if source.backend == "kind":  # Only a command that names its releases falls back to the offline image.
+        return ()
+    uses_stated_cluster = source.is_stated or not source.files
+    return list_stated_options(context) if uses_stated_cluster and source.recorded is None else ()
+
+
 def _rehearse(
     context: click.Context,
     change: PlanRequest | None,
@@ -269,9 +304,10 @@ def _rehearse(
 ) -> None:
     options = RehearseOptions.from_params(context.params)
     check_writable(options.path)
+    settings = read_procedure_settings(context)
+    _reject_stated_nodes(settings)
     faults = [catalogue.get_fault(name) for name in (options.faults or ",".join(FAULTS)).split(",")]
     planned = tuple(map(PlannedFault.parse, options.fault_arguments))
-    budget = parse_duration(options.time_budget) if options.time_budget else None
     source = _lab_source(context, options, plan, runbook.content if runbook else b"")
     source.check_node(change.node if change is not None and change.verb != PlanVerb.RESTORE else "")
     assert source.backend is not None, "a command that changes the cluster always has a backend"
@@ -290,7 +326,7 @@ def _rehearse(
             context, runbook, spec, uses_user_cluster=bool(source.files), is_single_run=options.is_one_run
         )
     assert change is not None, "the request comes from the command line or from the runbook"
-    spec = _with_installed_ovs(select_leaders(context, spec, lab.leaders), source.backend)
+    spec = _with_installed_ovs(select_leaders(context, spec, lab.leaders, source), source.backend)
     planned_faults = _resolve_role_aliases(planned, spec)
     case = Case(
         change,
@@ -299,7 +335,7 @@ def _rehearse(
         pace=options.pace,
         moved=options.other_leader,
         core=options.partial_heal,
-        max_stall=context.params["max_stall"],  # It may now come from ovnswap.toml.
+        max_stall=settings.max_stall,
     )
     if runbook is not None:
         from harness.cli import export_rehearsal
@@ -314,6 +350,7 @@ def _rehearse(
         is_inferred,
         command_line=reconstruct_command(context),
         stubs=tuple(map(str, get_stubs())),
+        stated_options=_list_omitted_options(context, source),
     )
     description = (
         source.describe() if not is_inferred else f"{source.backend} (lab) modeled on the cluster that {file} describes"
@@ -340,7 +377,7 @@ def _rehearse(
         plan=plan,
         depth=options.depth,
         runs=options.runs,
-        budget=budget,
+        budget=parse_duration(options.time_budget) if options.time_budget else None,
         jobs=options.jobs,
         schedules=options.schedules,
         pairs=options.pairs or "",
@@ -426,8 +463,10 @@ STEP_ONLY_PARAMETERS = frozenset(
 """The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
 
-def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -> None:
+def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: str | None, node: str) -> None:
     """Run a script in the sandbox without analyzing it first."""
+    if node:
+        _reject_stated_nodes(settings)
     if not Path(file).is_file():
         raise BadInput(f"script {file!r} not found", todo="pass the path of a shell or Python script")
     specified = (
@@ -438,7 +477,7 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     if unsupported := [parameter.opts[0] for parameter in specified if parameter.name in STEP_ONLY_PARAMETERS]:
         raise BadInput(
             f"{unsupported[0]} has no effect with --as-is",
-            why="the script is not parsed into steps",
+            why="the script runs as written, also if it has arguments or stated nodes, so it has no steps",
             todo="remove the option",
         )
     options = RehearseOptions.from_params(context.params)
@@ -452,13 +491,13 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     budget = parse_duration(options.time_budget) if options.time_budget else None
     lab = build_lab_from_source(context, source)
-    script, case = choose_script(context, Path(file), lab.spec, verb or "", node)
-    case = replace(case, spec=select_leaders(context, case.spec, lab.leaders))
+    script, case = choose_script(context, Path(file), lab.spec, settings, verb=verb or "", node=node)
+    case = replace(case, spec=select_leaders(context, case.spec, lab.leaders, source))
     planned_faults = _resolve_role_aliases(tuple(map(PlannedFault.parse, options.fault_arguments)), case.spec)
     case = replace(
         case, seed=source.options.seed, pace=options.pace, moved=options.other_leader, planned_faults=planned_faults
     )
-    case = replace(case, max_stall=context.params["max_stall"])
+    case = replace(case, max_stall=settings.max_stall)
     if options.is_one_run:
         is_inferred = bool(case.spec.nodes) or (False if node else None)
         replay_arguments = ReplayArguments(
@@ -468,11 +507,12 @@ def _run_as_is(context: click.Context, file: str, verb: str | None, node: str) -
             node,
             verb or "",
             is_inferred,
-            context.meta[ARGUMENTS],
+            settings.arguments,
             stubs=tuple(map(str, script.stubs)),
             members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
-            new_nodes=context.params["new_nodes"],
+            new_nodes=settings.new_nodes,
             uses_sandbox=context.params["use_sandbox"],
+            stated_options=_list_omitted_options(context, source),
         )
         _report_releases(case.spec.versions)
         text, code = script_campaign.run_script_once(script, case, replay_arguments, options.form)

@@ -61,7 +61,9 @@ def find_recorded_releases(plan: Plan | None, runbook: bytes, schedule: str | No
     return parse_versions({"kubernetes": kubernetes, "kubeOvn": kube_ovn, "ovs": ovs})
 
 
-def select_leaders(context: click.Context, spec: ClusterSpec, observed: tuple[str, ...]) -> ClusterSpec:
+def select_leaders(
+    context: click.Context, spec: ClusterSpec, observed: tuple[str, ...], source: ClusterSource
+) -> ClusterSpec:
     """Return ``spec`` with the leaders from ``--leaders``, or else with those ``observed`` in the input files."""
     options = RehearseOptions.from_params(context.params)
     if (requested := context.params["leaders"]) is not None:
@@ -77,9 +79,9 @@ def select_leaders(context: click.Context, spec: ClusterSpec, observed: tuple[st
         return spec
     option = f"--leaders {word(','.join(observed))}"
     # Every replay command has this form. The gate, and ovnswap 0.6.0 or earlier, ignore the input's leaders.
-    if options.is_one_run and context.params["froms"]:
+    if options.is_one_run and (context.params["froms"] or source.stated_file):
         print_message(
-            "note: a single run with --from ignores the leaders in the input, so that replay commands stay "
+            "note: a single run ignores the leaders in a stated file or in --from, so that replay commands stay "
             f"reproducible; to start with them, add {option}"
         )
         return spec

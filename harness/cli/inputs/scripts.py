@@ -7,13 +7,14 @@ from pathlib import Path
 
 import click
 
-from harness.cli.inputs.programs import ARGUMENTS
 from harness.cli.inputs.runbooks import lab_for_runbook
 from harness.cli.options.values import is_option_set
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
+from harness.project.config import Statement
+from harness.project.stated_cluster import with_member_down
 from harness.rehearsal.case import Case
 from harness.runbooks import reader
 from harness.runbooks.execution.result import SANDBOX
@@ -21,20 +22,29 @@ from harness.runbooks.formats.source_file import read_bytes
 from harness.runbooks.stated_nodes import apply_stated_size
 
 
-def choose_script(context: click.Context, path: Path, spec: ClusterSpec, verb: str, node: str) -> tuple[Script, Case]:
+def choose_script(
+    context: click.Context, path: Path, spec: ClusterSpec, settings: Statement, *, verb: str, node: str
+) -> tuple[Script, Case]:
     """Return the script in ``path`` and the test case in which to run it.
 
     If ``node`` is set, the built-in interpreter runs the file's procedure with that node as its target.
     """
-    arguments, data = context.meta[ARGUMENTS], read_bytes(path)
+    arguments, data = settings.arguments, read_bytes(path)
     if not node:
         execution_method = SANDBOX if context.params.get("use_sandbox") else ""
         script = Script(
             path, arguments, reader.extract_procedure(data, str(path), verb) if verb else b"", execution_method
         )
-        is_size_stated, new_nodes = is_option_set(context, "members"), context.params.get("new_nodes", ())
+        spec, is_size_stated = with_member_down(spec, settings.down), is_option_set(context, "members")
         return script, build_script_case(
-            path, spec, None, arguments, verb, print_message, is_size_stated=is_size_stated, new_nodes=new_nodes
+            path,
+            spec,
+            None,
+            arguments,
+            verb,
+            print_message,
+            is_size_stated=is_size_stated,
+            new_nodes=settings.new_nodes,
         )
     script = Script.from_procedure(path, data, verb)
     if not spec.nodes and script.home is not None:

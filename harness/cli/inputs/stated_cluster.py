@@ -1,7 +1,7 @@
 """Use the recorded releases and the cluster in ovnswap.toml for the lab of a command.
 
-These values become the values of the options that the user has not set, so they have the same effect. The gate has its
-own rules in ``options/gate.py``.
+These values become the values of the options that the user has not set, so they have the same effect. The gate can
+test several procedures, so ``options/gate.py`` resolves the file for each of them.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from harness.cluster.spec import TODAY
 from harness.project.find import find_config
 
 if TYPE_CHECKING:
+    from harness.project.config import Statement
     from harness.project.stated_cluster import StatedCluster
 
 _RELEASE_OPTIONS = ("kubernetes", "kube_ovn", "ovs")
@@ -37,7 +38,6 @@ def apply_lab_defaults(context: click.Context, backend: str, recorded: Versions 
         return None
     values = _select_unset(context, _list_stated_values(context, stated, recorded), backend)
     print_message(stated.describe_use(values) + ("; the releases are those recorded in the input" if recorded else ""))
-    _report_gate_settings(stated)
     file = values.pop("file", "")
     for name, value in values.items():
         context.params[name] = value
@@ -64,7 +64,7 @@ def _find_stated_cluster(context: click.Context) -> StatedCluster | None:
 
 def _list_stated_values(context: click.Context, stated: StatedCluster, recorded: Versions | None) -> dict[str, Any]:
     """Return the stated values for this kind of run, by the name of their option."""
-    statement, params = stated.statement, context.params
+    statement = stated.statement
     stated.check_file()
     if statement.file and (statement.members or is_option_set(context, "members") or is_option_set(context, "spares")):
         # Another size needs other nodes, but keeps the releases.
@@ -72,9 +72,7 @@ def _list_stated_values(context: click.Context, stated: StatedCluster, recorded:
         statement = replace(statement, file=None, members=statement.members or spec.members, **_name(spec.versions))
     if recorded is not None:
         statement = replace(statement, **_name(recorded))
-    # In the commands that change a cluster, --max-stall also stops the run, so they read the stated limit themselves.
-    has_fault_free_run = "fault_arguments" in params and not params["fault_arguments"]
-    names = ("file", "members", *_RELEASE_OPTIONS, *(["max_stall"] if has_fault_free_run else []))
+    names = ("file", "members", *_RELEASE_OPTIONS)
     return {name: value for name in names if (value := getattr(statement, name)) is not None}
 
 
@@ -93,11 +91,25 @@ def _name(versions: Versions) -> dict[str, Any]:
     return dict(zip(_RELEASE_OPTIONS, versions.options().values(), strict=True))
 
 
-def _report_gate_settings(stated: StatedCluster) -> None:
-    keys = [key for key in ("arguments", "stubs", "new_nodes", "down") if getattr(stated.statement, key)]
-    if keys:
-        names = ", ".join(keys).replace("_", "-")
-        print_message(f"note: only the gate uses this procedure's {names}; pass the equivalent options here")
+def read_procedure_settings(context: click.Context, arguments: tuple[str, ...] = ()) -> Statement:
+    """Return the settings of the command's procedure. Its options and ``arguments`` override the stated ones."""
+    from harness.project.config import Statement
+    from harness.project.stated_cluster import override_procedure_settings
+
+    params, stated = context.params, _find_stated_cluster(context)
+    options = Statement(
+        arguments=arguments,
+        stubs=params.get("stub", ()),
+        new_nodes=params.get("new_nodes", ()),
+        max_stall=params.get("max_stall"),
+    )
+    return options if stated is None else override_procedure_settings(stated.statement, options)
+
+
+def list_stated_options(context: click.Context) -> tuple[tuple[str, ...], ...]:
+    """Return the options that a replay command can omit, because ovnswap.toml supplies them."""
+    stated = _find_stated_cluster(context)
+    return () if stated is None else stated.list_options()
 
 
 def read_max_stall(context: click.Context) -> float | None:

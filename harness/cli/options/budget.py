@@ -60,10 +60,10 @@ def apply_min_coverage(
 
 def start_timeout(context: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
     """Apply ``--time-budget`` to the user's code. This is the option's callback, so that it covers the import too."""
-    if text and (budget := parse_seconds(text)):
+    if text and text != "all":
         started_at = context.meta.get(START_TIME_KEY, time.monotonic())
         # Only the root context is closed if a later option is invalid.
-        context.find_root().with_resource(use_deadline(started_at + budget))
+        context.find_root().with_resource(use_deadline(started_at + parse_duration(text)))
     return text
 
 

@@ -18,9 +18,9 @@ stub_option = click.option(
 )
 
 
-def select_stubs(context: click.Context, files: Iterable[str]) -> None:
-    """Validate ``--stub`` for the scripts among ``files``, and use the stubs until the command ends."""
-    if stubs := load_stubs(context.params["stub"], files):
+def select_stubs(context: click.Context, values: Sequence[str], files: Iterable[str]) -> None:
+    """Validate the stubs ``values`` for the scripts among ``files``, and use the stubs until the command ends."""
+    if stubs := load_stubs(values, files):
         context.with_resource(use_stubs(stubs))
 
 

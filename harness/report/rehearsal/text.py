@@ -8,7 +8,7 @@ import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
 
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.events import IMPACT_EVENTS, Event, EventKind
@@ -78,63 +78,116 @@ MAX_FAULTS_LISTED = 5
 
 STEP_HEADINGS = ("step", "fault types tried", "title")
 
+_Option = tuple[str, ...]
+"""An option of a command, followed by its values."""
+_NO_CONFIG = ("--no-config",)
+_SINGLE_OPTIONS = frozenset(("--members", "--kubernetes", "--max-stall", "--"))
+"""The options that completely replace a stated value. ``--kubernetes`` is followed by the other releases."""
+
 
 def replay_command(case: Case, replay_arguments: ReplayArguments, backend: str = "sim") -> str:
-    """Return the command that replays ``case`` and prints its event log."""
+    """Return the command that replays ``case`` and prints its event log.
+
+    The command omits the settings that ovnswap.toml supplies. If that file would change the run, or there is none,
+    the command spells out every setting and ignores the file.
+    """
     is_script = case.request.procedure == ProcedureName.SCRIPT
     is_from_file = is_script or replay_arguments.subject != case.request.subject
     line = ["ovnswap", "rehearse", *([replay_arguments.subject] if is_from_file else case.request.subject_arguments)]
-    line += ["--as-is"] if is_script else []
-    line += ["--use-sandbox"] if replay_arguments.uses_sandbox else []
-    for stub in replay_arguments.stubs:
-        line += ["--stub", stub]
-    if replay_arguments.node:
-        line += ["--node", replay_arguments.node]
-    line += ["--verb", replay_arguments.verb] if replay_arguments.verb else []
-    if not is_from_file:
-        line += ["--procedure", case.request.procedure] if case.request.procedure != ProcedureName.GUARDED else []
-        line += ["--accept-stall"] * case.request.accept_stall + ["--reconcile"] * case.request.reconcile
-        line += ["--defer-ovs-restart"] * case.request.defer_ovs_restart
-        line += ["--fewest-restarts"] * case.request.fewest_restarts
-        if case.request.at_once:
-            line += ["--ovs-batch-size", str(case.request.at_once)]
-    spec = case.spec  # Add options only for values that differ from DEFAULT_LAB.
-    for name in replay_arguments.cluster_files:
-        line += ["--from", name]
-    if replay_arguments.cluster_files:
-        line += ["--node-ips", replay_arguments.node_ips] if replay_arguments.node_ips else []
-    elif replay_arguments.members:
-        line += ["--members", str(replay_arguments.members)]
-    elif not replay_arguments.uses_original_cluster:
-        line += (
-            ["--members", str(spec.members)]
-            if replay_arguments.uses_original_cluster is False or spec.members != DEFAULT_LAB.members
-            else []
-        )
-        line += ["--spares", str(spec.spares)] if spec.spares != DEFAULT_LAB.spares else []
-    for new_node in replay_arguments.new_nodes:
-        line += ["--new-node", new_node]
-    for fault, node in spec.begin:
-        line += ["--initial-fault", f"{fault}@{node}"]
-    # The defaults change between projects and between versions of ovnswap, so the command must not rely on them.
-    line += [] if replay_arguments.cluster_files else ["--no-config"]
-    for option, release in case.spec.versions.options(ovs=backend == "sim").items():
-        line += [option, release]
-    line += ["--pace", f"{case.pace:g}"] if case.pace else []
-    line += ["--max-stall", f"{case.max_stall:g}"] if case.max_stall is not None and not case.planned_faults else []
-    line += ["--leaders", ",".join(spec.leaders)] if spec.leaders else []
-    line += ["--other-leader"] if case.moved else []
+    options = [*_list_procedure_options(case, replay_arguments, is_from_file=is_from_file)]
+    options += _list_lab_options(case, replay_arguments, backend)
+    options += _list_run_options(case, backend)
+    if replay_arguments.arguments:
+        options.append(("--", *replay_arguments.arguments))
+    stated = replay_arguments.stated_options
+    if case.planned_faults:  # The limit applies only to a run without faults.
+        stated = tuple(option for option in stated if option[0] != "--max-stall")
+    if _can_use_config(options, stated):
+        # The stated member goes down after all other initial faults, so any other order must be spelled out.
+        ordered_faults = [option for option in options if option[0] == "--initial-fault"][:-1]
+        omitted = {_NO_CONFIG, *stated}.difference(ordered_faults)
+        options = [option for option in options if option not in omitted]
+    return shlex.join([*line, *chain.from_iterable(options)])
+
+
+def _can_use_config(options: Sequence[_Option], stated: Sequence[_Option]) -> bool:
+    """Return whether ``options`` repeat or override each of the ``stated`` options."""
+    if any(option[0] == "--from" and option not in stated for option in options):
+        return False  # That file would replace the stated releases too.
+    overridden = {option[0] for option in options} & _SINGLE_OPTIONS
+    new_nodes, stated_nodes = ([value for name, *value in group if name == "--new-node"] for group in (options, stated))
+    if stated_nodes and new_nodes != stated_nodes:
+        return False  # One --new-node replaces all stated nodes.
+    return bool(stated) and all(option in options or option[0] in overridden for option in stated)
+
+
+def _list_procedure_options(case: Case, arguments: ReplayArguments, *, is_from_file: bool) -> Iterator[_Option]:
+    request = case.request
+    if request.procedure == ProcedureName.SCRIPT:
+        yield ("--as-is",)
+    if arguments.uses_sandbox:
+        yield ("--use-sandbox",)
+    yield from (("--stub", stub) for stub in arguments.stubs)
+    if arguments.node:
+        yield "--node", arguments.node
+    if arguments.verb:
+        yield "--verb", arguments.verb
+    if is_from_file:
+        return
+    if request.procedure != ProcedureName.GUARDED:
+        yield "--procedure", request.procedure
+    flags = {
+        "--accept-stall": request.accept_stall,
+        "--reconcile": request.reconcile,
+        "--defer-ovs-restart": request.defer_ovs_restart,
+        "--fewest-restarts": request.fewest_restarts,
+    }
+    yield from ((flag,) for flag, is_set in flags.items() if is_set)
+    if request.at_once:
+        yield "--ovs-batch-size", str(request.at_once)
+
+
+def _list_lab_options(case: Case, arguments: ReplayArguments, backend: str) -> Iterator[_Option]:
+    spec = case.spec
+    yield from (("--from", name) for name in arguments.cluster_files)
+    if arguments.cluster_files:
+        if arguments.node_ips:
+            yield "--node-ips", arguments.node_ips
+    elif arguments.members:
+        yield "--members", str(arguments.members)
+    elif not arguments.uses_original_cluster:
+        is_size_stated = any(option[0] == "--members" for option in arguments.stated_options)
+        if is_size_stated or arguments.uses_original_cluster is False or spec.members != DEFAULT_LAB.members:
+            yield "--members", str(spec.members)
+        if spec.spares != DEFAULT_LAB.spares:
+            yield "--spares", str(spec.spares)
+    yield from (("--new-node", node) for node in arguments.new_nodes)
+    yield from (("--initial-fault", f"{fault}@{node}") for fault, node in spec.begin)
+    yield _NO_CONFIG
+    yield tuple(chain.from_iterable(spec.versions.options(ovs=backend == "sim").items()))
+
+
+def _list_run_options(case: Case, backend: str) -> Iterator[_Option]:
+    if case.pace:
+        yield "--pace", f"{case.pace:g}"
+    if case.max_stall is not None and not case.planned_faults:
+        yield "--max-stall", f"{case.max_stall:g}"
+    if case.spec.leaders:
+        yield "--leaders", ",".join(case.spec.leaders)
+    if case.moved:
+        yield ("--other-leader",)
+    has_schedule = backend == "sim" and bool(case.depth or case.edits or case.turns)
     if backend != "sim":
-        line += ["--backend", backend]
-    elif case.depth or case.edits or case.turns:
-        line += ["--replay-schedule", str(case.source)]
+        yield "--backend", backend
+    elif has_schedule:
+        yield "--replay-schedule", str(case.source)
     elif case.seed is not None:
-        line += ["--seed", str(case.seed)]
-    line += ["--partial-heal"] if case.core else []
-    line += ["--no-faults"] if not case.planned_faults and "--replay-schedule" not in line else []
-    for planned in case.planned_faults:
-        line += ["--at", str(planned)]
-    return shlex.join([*line, *(["--", *replay_arguments.arguments] if replay_arguments.arguments else [])])
+        yield "--seed", str(case.seed)
+    if case.core:
+        yield ("--partial-heal",)
+    if not case.planned_faults and not has_schedule:
+        yield ("--no-faults",)
+    yield from (("--at", str(planned)) for planned in case.planned_faults)
 
 
 def stall_replay_command(rehearsal: Rehearsal, case: Case) -> str:
