@@ -10,13 +10,9 @@ from functools import partial
 from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
-from harness.gate.baselines.compare import (
-    add_baseline_runs,
-    compare_steps_by_cluster,
-    make_baseline_runner,
-    merge_step_changes,
-)
+from harness.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.gate.baselines.inheritance import BaseRuns
+from harness.gate.baselines.runner import make_baseline_runner
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.exemptions import PlanExemptions
 from harness.gate.exports import list_candidate_profiles, select_export_profiles
@@ -92,8 +88,6 @@ def _gate_plan(
         )
         runs.confirm_failures(single_run.run)
     result = runs.result(subject, subject.plan(applicable[0])[0].digest)
-    if base is not None:
-        add_baseline_runs(result, runs.comparable_runs, base.baseline, base, settings.jobs, settings.should_stop)
     counted = []
     for failure in name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
         explained = failure if settings.should_stop() else add_first_failure(failure)

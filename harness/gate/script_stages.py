@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -12,20 +12,15 @@ from math import inf
 from pathlib import Path
 
 from harness.cluster import Versions
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
-from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
 from harness.gate import corpus_stage, script_campaign
-from harness.gate.baselines.compare import (
-    add_baseline_runs,
-    compare_steps_by_cluster,
-    make_baseline_runner,
-    merge_step_changes,
-)
+from harness.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.gate.baselines.inheritance import BaseRuns
-from harness.gate.baselines.script import ProgramBaseline, RunbookBaseline
+from harness.gate.baselines.runner import BaseRunner, PlanBaseline
+from harness.gate.baselines.script import ProgramBaseline, RunbookBaseline, ScriptBaseline
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
 from harness.gate.cluster_matrix import ClusterVariant, explain_untested_hazards, list_observed_hazards
@@ -51,7 +46,7 @@ from harness.gate.script_evaluation import (
 )
 from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.settings import GateSettings
-from harness.gate.stage_runner import GateProgressCallback, StageRun, StageRunner
+from harness.gate.stage_runner import GateProgressCallback, StageRunner
 from harness.gate.stages import (
     SEEDS_PER_CLUSTER,
     GateStage,
@@ -66,7 +61,6 @@ from harness.rehearsal.search.fault_plans import AllPairs
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import campaign
 from harness.runbooks.execution.result import INTERPRETED, ScriptRun, build_recording
-from harness.runbooks.lint.rules import NOT_REACHED
 from harness.runbooks.player import READING_SECONDS
 from harness.runbooks.runbook import format_execution_method
 from harness.runbooks.stub_rules import suggest_stubs
@@ -100,17 +94,11 @@ def gate_program(
     hazards = list(_generate_hazard_cases(subject, runner.first, first))
     fault_free = [first, *hazards, *further]
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
-    run_baseline = None
+    base, difference = None, StepChanges()
     if baseline is not None:
-        run_baseline = ProgramBaseline(
-            baseline,
-            first_case,
-            settings.should_stop,
-            find_run=runner.find_run,
-            execution_method=script.execution_method,
-        )
-        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
-    difference = StepChanges() if run_baseline is None else run_baseline.compare_changes(runner.first, script.path)
+        base = ProgramBaseline(baseline, inferred, find_run=runner.find_run, execution_method=script.execution_method)
+        difference = base.compare_changes([first_case], script.path, settings.should_stop)
+    runner.base = base
     faults = partial(runner.generate_fault_cases, [first])
     result = runner.run_stages(
         on_progress,
@@ -122,9 +110,8 @@ def gate_program(
         return result
     if not hazards:
         result.untested_hazards_reason = explain_untested_hazards(first.variant)
-    runner.compare_with_base(result, difference)
-    if run_baseline is not None:
-        result.has_changed_addresses = run_baseline.has_other_addresses(first_case)
+    _add_difference(result, difference)
+    result.has_changed_addresses = base is not None and base.has_other_addresses
     lint_findings = lint_script_run(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )
@@ -224,13 +211,12 @@ def gate_runbook(
     lines = [written.line for written in subject.to_runbook(shapes[0])[0].steps]
     difference = StepChanges()
     if baseline is not None and baseline.is_plan:  # A plan has no commands to compare, only steps.
-        runner.base = BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
+        runner.base = PlanBaseline(baseline)
         difference = merge_step_changes(compare_steps_by_cluster(subject, baseline, shapes).values())
     elif baseline is not None:
-        run_baseline = RunbookBaseline(baseline, runner.find_run)
-        runner.base = BaseRuns(subject, baseline, run_baseline, settings)
+        runner.base = RunbookBaseline(baseline, runner.find_run)
         cases = [stage_case.case for stage_case in fault_free]
-        difference = run_baseline.compare_changes(cases, script.path, settings.should_stop)
+        difference = runner.base.compare_changes(cases, script.path, settings.should_stop)
 
     def corpus() -> Iterator[StageCase]:
         scenarios = corpus_stage.known_scenarios(settings.corpus, subject.verb)
@@ -279,7 +265,7 @@ def gate_runbook(
     result = runner.run_stages(on_progress, [_to_script_case(subject.case(shape)) for shape in on_others], *stages)
     result.findings = (*result.rate_findings(subject.findings(shapes[0])), *result.findings)
     result.skipped_variants = (*skipped_releases, *skipped)
-    runner.compare_with_base(result, difference)
+    _add_difference(result, difference)
     if runner.first.code == 0 and not runner.first.refused:
         with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
             script_campaign.require_lab_dependencies(subject, runner.first)
@@ -288,6 +274,11 @@ def gate_runbook(
     worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
     result.failures = (*worst, *result.failures[len(worst) :])
     return result
+
+
+def _add_difference(result: GateResult, difference: StepChanges) -> None:
+    result.step_changes = difference.lines
+    result.findings = tuple(dict.fromkeys([*result.findings, *difference.findings]))
 
 
 def _to_script_case(steps: Case) -> Case:
@@ -314,9 +305,8 @@ class _ScriptRunner:
             script_campaign.require_changes(script.path, self.first)
         notify(f"fault-free run: {script_campaign.summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
-        self._comparable_runs: list[StageRun] = []
         self._uncounted_results = {case: self.first}
-        self.base: BaseRuns | None = None
+        self.base: BaseRunner | None = None
 
     def find_run(self, case: Case) -> ScriptRun:
         """Return the run of ``case``. Run it now if it is not one of the cases of this gate."""
@@ -369,15 +359,6 @@ class _ScriptRunner:
                     )
                 yield StageCase("faults", variant, case, count, is_revealing=ordered[fault])
 
-    def compare_with_base(self, result: GateResult, difference: StepChanges) -> None:
-        """Add the comparison with the baseline, if any, to ``result``. Call this after :meth:`run_stages`."""
-        settings, base = self._settings, self.base
-        if base is None:
-            return
-        add_baseline_runs(result, self._comparable_runs, base.baseline, base, settings.jobs, settings.should_stop)
-        result.step_changes = difference.lines
-        result.findings = tuple(dict.fromkeys([*result.findings, *difference.findings]))
-
     def add_branch_findings(self, result: GateResult, spec: ClusterSpec | None) -> None:
         """Check the script's commands that no run executed, and add the findings to ``result`` if it can still pass.
 
@@ -404,11 +385,9 @@ class _ScriptRunner:
             result.findings += report.findings
             if result.pull_request is not None and report.findings:
                 result.findings += report.calls  # A new call of an unreached function is a new branch too.
-                if self.base is not None:
+                if isinstance(self.base, ScriptBaseline):
                     first_case = next(iter(self._results))
-                    result.base_unreached_commands = list_unreached_commands(
-                        self.base.baseline, first_case, should_stop, execution_method=script.execution_method
-                    )
+                    result.base_unreached_commands = self.base.list_unreached_commands(first_case, should_stop)
 
     def change_at(self, planned_fault: PlannedFault, lines: Sequence[int]) -> int:
         """Translate the step number of ``planned_fault`` to the number of the script's corresponding cluster change.
@@ -454,9 +433,9 @@ class _ScriptRunner:
         The first test case must be the one that the constructor ran, because its result is reused.
         """
         subject, exemptions = self._subject, ScriptExemptions(self._settings.should_stop, self._may_leave_incomplete)
-        runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions, base=self.base)
+        base = None if self.base is None else BaseRuns(subject, self.base.baseline, self.base, self._settings)
+        runs = StageRunner(stages, self._settings, on_progress, self._started_at, exemptions, base=base)
         runs.run_cases(self._summaries, other_releases)
-        self._comparable_runs = runs.comparable_runs
         result, outcomes = runs.result(subject, hashlib.sha256(subject.data).hexdigest()[:16]), self._results.values()
         waits = (
             check_missing_timeout(subject, outcome.last_call)
@@ -520,38 +499,3 @@ class _ScriptRunner:
         summary = replace(failure.shortest_run, explanation=explain_script_failure(result))
         recording = replace(build_recording(result, summary, change), explanation=summary.explanation)
         return replace(failure, shortest_run=summary, line=change.line, file=change.file, simulated_recording=recording)
-
-
-def list_unreached_commands(
-    baseline: Subject, case: Case, should_stop: Callable[[], bool], *, execution_method: str
-) -> tuple[str, ...]:
-    """Return the text of each destructive command that ``baseline`` does not run, and of the calls that lead to it.
-
-    ``case`` is the procedure's first fault-free case, and ``execution_method`` is the method it requires. The text of
-    the base is not enough, because a pull request may move a command that used to run into a branch that never does.
-    """
-    if baseline.is_plan:
-        return ()
-    path, case, spec = Path(baseline.file), baseline.to_own_cluster(case), None
-    try:
-        with use_stubs(baseline.stubs):
-            if baseline.procedure == ProcedureName.SCRIPT:
-                script = Script(path, baseline.arguments, baseline.data, execution_method)
-                spec = replace(infer_program_lab(baseline), versions=case.spec.versions)
-            else:
-                script = Script.from_procedure(path, baseline.data, baseline.verb)
-            run = script.run(replace(case, spec=spec or case.spec), should_stop)
-            report = check_branches(
-                path,
-                baseline.data,
-                script.arguments,
-                [run],
-                spec,
-                should_stop,
-                execution_method=script.execution_method,
-            )
-    except BadInput:
-        return ()
-    if should_stop():  # An interrupted run leaves commands unreached that the base does run.
-        return ()
-    return tuple(finding.seen for finding in (*report.findings, *report.calls) if finding.rule == NOT_REACHED)

@@ -87,14 +87,6 @@ class StageRunner:
         return [run for run in self._runs if not self._get_exemption(run)]
 
     @property
-    def comparable_runs(self) -> list[StageRun]:
-        """The runs whose metrics may be compared with the baseline's.
-
-        An inherited run with random delays is omitted, because the base may have its failure with another seed.
-        """
-        return [run for run in self.counted_runs if run[2].case.seed is None or not self._is_inherited(run)]
-
-    @property
     def _deciding_runs(self) -> list[StageRun]:
         """The runs that are neither exempt nor inherited."""
         return [run for run in self.counted_runs if not self._is_inherited(run)]
@@ -281,7 +273,7 @@ class StageRunner:
         tested = [*(shape.versions for _, shape, _ in runs), *(run.versions for run in self._other_releases)]
         counts = self._schedule.combination_counts.values()
         combinations = sum(counts) - len(self._schedule.ineffective_combinations) if all(counts) else 0
-        return GateResult(
+        result = GateResult(
             subject=subject,
             digest=digest,
             findings=(),
@@ -309,6 +301,9 @@ class StageRunner:
             handover_runs=len(handovers),
             skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
         )
+        if self._base is not None:
+            self._base.add_comparison(result, counted)
+        return result
 
 
 def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:

@@ -13,7 +13,8 @@ from harness.cluster.runs.events import Event, EventKind
 from harness.emulator.sandbox.unsupported import UnsupportedCommand
 from harness.gate.baselines.approvals import PullRequestApproval, _hash_comparison, add_expired_approvals
 from harness.gate.baselines.case_mapping import map_faults
-from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, explain_new_failure, inherit_gaps
+from harness.gate.baselines.compare import explain_new_failure
+from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, inherit_gaps
 from harness.gate.report.github import format_annotations, format_job_summary
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page

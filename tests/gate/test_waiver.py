@@ -14,7 +14,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import TODAY
-from harness.gate.baselines.compare import compare_with_baseline
+from harness.gate.baselines.compare import list_regressions
 from harness.gate.engine import gate_plan
 from harness.gate.releases import describe_tested_releases, find_untested_branches
 from harness.gate.report.text import format_metrics_line, verdict_line
@@ -119,11 +119,12 @@ def test_result_names_tested_release_and_compares_whole_stall() -> None:
 
     variant = result.variants[0]
     run = single_run.run(subject.case(variant))
-    before = compute_metrics([("calm", variant, replace(run, stalls=(6.0, 6.0), northd_backoff=0.0))])
-    after = compute_metrics([("calm", variant, replace(run, stalls=(6.0, 27.0), northd_backoff=21.0))])
-    assert all(f" {seconds} s" in format_metrics_line(after) for seconds in (27, 6))
-    assert compare_with_baseline(replace(result, metrics=after), replace(result, metrics=before)).regressions
-    assert not compare_with_baseline(replace(result, metrics=after), replace(result, metrics=after)).regressions
+    before = replace(run, stalls=(6.0, 6.0), northd_backoff=0.0)
+    after = replace(run, stalls=(6.0, 27.0), northd_backoff=21.0)
+    line = format_metrics_line(compute_metrics([("calm", variant, after)]))
+    assert all(f" {seconds} s" in line for seconds in (27, 6))
+    assert [*list_regressions(after, [before])]
+    assert not [*list_regressions(after, [after])]
 
 
 def test_old_update_strategy_is_named_only_if_untested() -> None:

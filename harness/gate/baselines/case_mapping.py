@@ -1,13 +1,9 @@
-"""Translate a procedure's case for its baseline.
-
-Each fault moves to the same position in the baseline. The case moves to the cluster that the base commit states, so
-that the base does not run with the new settings.
-"""
+"""Move a case to the cluster that its base states, and a fault to the same position in the base."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, fields, replace
 from difflib import SequenceMatcher
 from itertools import product
 
@@ -37,14 +33,6 @@ def map_faults(
     )
 
 
-def group_cases(pairs: Iterable[tuple[Case, Case]]) -> dict[Case, list[Case]]:
-    """Group (baseline's case, procedure's case) pairs by the former. Several faults can map to the same position."""
-    groups: dict[Case, list[Case]] = {}
-    for baseline_case, case in pairs:
-        groups.setdefault(baseline_case, []).append(case)
-    return groups
-
-
 def _map_fault(
     fault: PlannedFault, steps: Sequence[str], baseline_steps: Sequence[str], *, first_step: int, times: Sequence[float]
 ) -> list[PlannedFault]:
@@ -70,6 +58,46 @@ def _map_fault(
         return list(dict.fromkeys(candidates))
     # A script can make more changes after a fault than in its fault-free run.
     return [replace(fault, step=fault.step - len(steps) + len(baseline_steps))]
+
+
+def change_lab(case: Case, lab: ClusterSpec, base_lab: ClusterSpec) -> Case:
+    """Return ``case``, which was derived from the cluster ``lab``, with the settings in which ``base_lab`` differs.
+
+    Everything that the case adds to its lab stays, such as the releases, the leaders and the hazard.
+    """
+    differences = {
+        field.name: getattr(base_lab, field.name)
+        for field in fields(ClusterSpec)
+        if getattr(case.spec, field.name) == getattr(lab, field.name)
+    }
+    hazards = [fault for fault in case.spec.begin if fault not in lab.begin]
+    begin = tuple(dict.fromkeys([*hazards, *base_lab.begin]))
+    return replace(case, spec=replace(replace(case.spec, **differences), versions=case.spec.versions, begin=begin))
+
+
+def pair_nodes(lab: ClusterSpec, base_lab: ClusterSpec) -> dict[str, str]:
+    """Map each member and each spare node of ``lab`` to the one at the same position in ``base_lab``, if any."""
+    names, base_names = lab.node_names(), base_lab.node_names()
+    members = zip(names[: lab.members], base_names[: base_lab.members], strict=False)
+    spares = zip(names[lab.members :], base_names[base_lab.members :], strict=False)
+    return dict([*members, *spares])
+
+
+def list_affected_nodes(case: Case) -> list[str]:
+    """Return the nodes that ``case`` selects as leaders or for a fault."""
+    with_faults = [*(node for _, node in case.spec.begin), *(fault.node for fault in case.planned_faults)]
+    return [node for node in (*case.spec.leaders, *with_faults) if node in case.spec.node_names()]
+
+
+def rename_affected_nodes(case: Case, names: Mapping[str, str]) -> Case:
+    """Return ``case`` with ``names`` applied to the nodes of :func:`list_affected_nodes`."""
+    spec = replace(
+        case.spec,
+        leaders=tuple(names.get(node, node) for node in case.spec.leaders),
+        begin=tuple((fault, names.get(node, node)) for fault, node in case.spec.begin),
+    )
+    planned_faults = tuple(replace(fault, node=names.get(fault.node, fault.node)) for fault in case.planned_faults)
+    return replace(case, spec=spec, planned_faults=planned_faults)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,26 +138,22 @@ class ClusterChange:
             return "the base was gated with other node names"
         if self.old.copy is None or not self._runs_on_copy(case):
             return ""
-        targets = (case.request.node, case.request.spare, *(fault.node for fault in case.planned_faults))
-        for node in (*targets, *(node for _, node in case.spec.begin)):
+        for node in (case.request.node, case.request.spare, *list_affected_nodes(case)):
             if node in case.spec.node_names() and node not in self.old.copy.node_names():
                 return f"the base's cluster has no node {node}"
         return ""
 
     def translate(self, case: Case) -> Case:
-        """Return ``case`` on the base's cluster, or unchanged if it has no counterpart there."""
+        """Return ``case`` with the base's releases and cluster file, or unchanged if it has no counterpart there."""
         if self.explain_mismatch(case):
             return case
-        spec, old_copy = case.spec, self.old.copy
-        hazards = [fault for fault in spec.begin if fault not in self.new.initial_faults]
-        begin = (*hazards, *self.old.initial_faults)
-        if _is_program_case(case):
-            spec = replace(spec, begin=begin)
-        elif old_copy is not None and self._runs_on_copy(case):
-            spec = replace(old_copy, begin=begin)
-        elif old_copy is not None:  # A known failure from the corpus has its own nodes.
-            spec = with_installation_settings(old_copy, spec)
-        return replace(case, spec=replace(spec, versions=self._select_old_versions(case.spec.versions)))
+        old_copy, new_copy = self.old.copy, self.new.copy
+        if old_copy is not None and new_copy is not None and not _is_program_case(case):
+            if self._runs_on_copy(case):
+                case = change_lab(case, new_copy, old_copy)
+            else:  # A known failure from the corpus has its own nodes.
+                case = replace(case, spec=with_installation_settings(old_copy, case.spec))
+        return replace(case, spec=replace(case.spec, versions=self._select_old_versions(case.spec.versions)))
 
     def _runs_on_copy(self, case: Case) -> bool:
         return self.new.copy is not None and case.spec.nodes == self.new.copy.nodes and not _is_program_case(case)

@@ -1,8 +1,7 @@
-"""Decide which failed runs and gaps a pull request inherits from its base.
+"""Decide which failed runs and gaps a procedure inherits from its base, and in which metrics it is worse.
 
-The base repeats the procedure's failed cases. A failure is inherited if the base fails the same case about as badly.
-Two versions rarely have the same timing, so their durations may differ within a margin. Their problems may not differ,
-because a failure of the base would otherwise hide every new bug in that case.
+The base repeats the procedure's failed cases and its ``calm`` stage, and ``compare.py`` compares the runs. A failure is
+inherited if the base fails the same case about as badly.
 
 A gap is inherited if the base has it too, and the untested code is unchanged.
 """
@@ -10,30 +9,35 @@ A gap is inherited if the base has it too, and the untested code is unchanged.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from harness.cluster.runs.events import EventKind
 from harness.cluster.runs.explanation import Explanation
-from harness.gate.baselines.compare import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE, BaselineRunner
+from harness.gate.baselines.compare import (
+    Regression,
+    explain_new_failure,
+    find_new_problem,
+    has_finished,
+    list_regressions,
+)
 from harness.gate.baselines.read_files import find_shared_change, has_same_code
-from harness.gate.result import GateResult
+from harness.gate.cluster_matrix import ClusterVariant
+from harness.gate.result import GateResult, compute_metrics, is_failed_run
 from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.subject import Subject
 from harness.invariants import CATALOGUE
-from harness.invariants.base import Reason
 from harness.rehearsal.case import Case
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import classify_problem, failure_key, normalize_reason
+from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.formats.source_file import is_program
 
-MAX_DURATION_FACTOR = 1.25
-"""The factor by which an inherited outage may grow, in addition to a fixed margin."""
+_Run = tuple[str, ClusterVariant, RunSummary]
+RunBase = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tuple[Case, RunSummary]]]
+"""A function that runs the base on a procedure's cases, like :class:`harness.gate.baselines.runner.BaseRunner`."""
+
 _LOST_WRITE_PROPERTIES = frozenset(invariant.id for invariant in CATALOGUE if invariant.reports_lost_writes)
 """The properties that report a lost committed entry or row, or a second cluster, whose writes cannot be merged."""
-_SUCCESSFUL_ENDS = ("done", "0")
-"""The outcome of a plan that finished, and the exit code of a script that did."""
 
 OTHER_SEEDS = range(101, 109)
 """The seeds of the schedules with which the base repeats a case before its failure counts as new.
@@ -46,89 +50,44 @@ def has_lost_writes(run: RunSummary) -> bool:
     return any(violation.invariant in _LOST_WRITE_PROPERTIES for violation in run.violations)
 
 
-def has_finished(run: RunSummary) -> bool:
-    """Return whether the procedure ran to its end and reported success, whatever happened to the cluster."""
-    return bool(run.ends) and run.ends[-1] in _SUCCESSFUL_ENDS
-
-
-def explain_new_failure(run: RunSummary, base: RunSummary) -> str:
-    """Return how the failed ``run`` is worse than the base's run of the same case, or "" if it is inherited."""
-    is_refused_too = run.verdict is base.verdict is Verdict.REFUSED
-    if not (base.has_failed or is_refused_too):
-        return "the base passes this case"
-    difference = next(_list_differences(run, base), "")
-    return difference and f"the base also fails this case, but {difference}"
-
-
-def find_new_problem(run: RunSummary, base: RunSummary) -> Reason | None:
-    """Return the first problem of ``run`` that ``base`` does not have, or has less often. Otherwise return None."""
-    unmatched = Counter(_identify_problem(problem, base) for problem in (*base.problems, *base.leftovers))
-    for problem in (*run.problems, *run.leftovers):
-        identity = _identify_problem(problem, run)
-        if not unmatched[identity]:
-            return problem
-        unmatched[identity] -= 1
-    return None
-
-
-def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
-    if problem := find_new_problem(run, base):
-        yield f"this problem is new: {problem}"
-    # A run reports equal violations only once, so count the losses too. With a fault, their number depends on whether
-    # they happen to overlap the fault's own outage.
-    if not run.case.planned_faults and _count_quorum_losses(run) > _count_quorum_losses(base):
-        yield f"the number of quorum losses rose from {_count_quorum_losses(base)} to {_count_quorum_losses(run)}"
-    if run.ends_without_quorum and not base.ends_without_quorum:
-        yield "it ends with quorum"
-    if run.verdict is Verdict.STUCK and has_finished(run) and not has_finished(base):
-        yield "it does not report success"
-    if base.lowest >= 0 and run.lowest < base.lowest:  # Without quorum, a further stopped member changes nothing.
-        yield f"the lowest fault tolerance fell from {base.lowest} to {run.lowest}"
-    for label, now, before, margin in _list_durations(run, base):
-        if now > before * MAX_DURATION_FACTOR + margin:
-            yield f"{label} rose from {before:.0f} s to {now:.0f} s"
-    if run.case.planned_faults or run.switch_restarts is None or base.switch_restarts is None:
-        return
-    if run.switch_restarts.without_handover > base.switch_restarts.without_handover:
-        yield "it has fewer ovs-ovn restarts without flow handover"
-
-
-def _count_quorum_losses(run: RunSummary) -> int:
-    return sum(event.kind is EventKind.NO_QUORUM for event in run.story)
-
-
-def _list_durations(run: RunSummary, base: RunSummary) -> Iterator[tuple[str, float, float, float]]:
-    """Yield the label of each duration, its value in both runs, and its fixed margin."""
-    yield "the time without quorum", run.without, base.without, MAX_STALL_INCREASE
-    # A long stall of sb must not hide a shorter new stall of nb.
-    yield "the write stall of nb", run.stalls[0], base.stalls[0], MAX_STALL_INCREASE
-    if run.case.max_stall is None or run.case.planned_faults:
-        yield "the write stall", run.stall_without_backoff, base.stall_without_backoff, MAX_STALL_INCREASE
-    else:
-        yield "the write stall", max(run.stalls), max(base.stalls), MAX_STALL_INCREASE
-    if not run.case.planned_faults:
-        now, before = run.at_zero + run.without, base.at_zero + base.without
-        yield "the time without fault tolerance", now, before, MAX_ZERO_TOLERANCE_INCREASE
-
-
-def _identify_problem(problem: Reason, run: RunSummary) -> tuple[str, str]:
-    """Return the property and the symptom of ``problem``. Unlike its text, they contain no times or line numbers."""
-    return classify_problem(problem) or ("", normalize_reason(str(problem), run.case.spec.node_names()))
-
-
 class BaseRuns:
-    """A :data:`BaselineRunner` for ``baseline`` that runs each of the cases of ``subject`` only once."""
+    """The runs of ``baseline`` on the cases of ``subject``. The function ``run`` gets each case only once."""
 
-    def __init__(self, subject: Subject, baseline: Subject, run: BaselineRunner, settings: GateSettings) -> None:
+    def __init__(self, subject: Subject, baseline: Subject, run: RunBase, settings: GateSettings) -> None:
         self.baseline = baseline
         self._subject, self._run, self._settings = subject, run, settings
         self._results: dict[Case, list[RunSummary]] = {}
 
-    def __call__(
-        self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]
-    ) -> Iterator[tuple[Case, RunSummary]]:
-        self._run_missing(cases, jobs, should_stop)
-        return ((case, self._results[case][0]) for case in cases if self._results.get(case))
+    def add_comparison(self, result: GateResult, runs: Sequence[_Run]) -> None:
+        """Run the base on the ``calm`` cases of ``runs``, and record its metrics and the regressions."""
+        calm = [run for run in runs if run[0] == "calm"]
+        self._run_missing([run.case for _, _, run in calm], self._settings.jobs, self._settings.should_stop)
+        base_runs = [
+            (stage, variant, base)
+            for stage, variant, run in calm
+            for base in self._results.get(run.case, ())
+            if base.verdict is not Verdict.VOID
+        ]
+        result.regressions, result.compared_runs = tuple(self._describe_regressions(calm)), len(base_runs)
+        result.baseline_name, result.baseline_metrics = self.baseline.label, compute_metrics(base_runs)
+
+    def _describe_regressions(self, calm: Sequence[_Run]) -> Iterator[str]:
+        """Describe the largest regression of each metric in the runs that passed. A failed run is reported anyway."""
+        passed: dict[ClusterVariant, dict[Case, RunSummary]] = {}
+        for _, variant, run in calm:
+            for base in self._results.get(run.case, ()):
+                # A run that failed may have ended early, so its durations are not a standard to meet.
+                if not is_failed_run(base, variant) and base.verdict is not Verdict.VOID:
+                    passed.setdefault(variant, {})[run.case] = base
+        by_metric: dict[str, list[tuple[Regression, ClusterVariant]]] = {}
+        for _, variant, run in calm:
+            if run.case in passed.get(variant, ()) and not is_failed_run(run, variant):
+                # An edit shifts the elections, so the base's runs with another pace or schedule count too.
+                for regression in list_regressions(run, list(passed[variant].values())):
+                    by_metric.setdefault(regression.metric, []).append((regression, variant))
+        for found in by_metric.values():
+            regression, variant = max(found, key=lambda pair: abs(pair[0].now - pair[0].before))
+            yield f"{regression} on {variant.description}"
 
     def classify_failures(
         self, failed: Sequence[RunSummary], all_runs: Sequence[RunSummary], should_stop: Callable[[], bool]

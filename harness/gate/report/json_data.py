@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.cluster import Versions
-from harness.gate.baselines.compare import MAX_PASS_RATE_DROP, MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
+from harness.gate.baselines.compare import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE
 from harness.gate.bash_check import serialize_bash_check
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.exposure import serialize_exposures
@@ -26,7 +26,6 @@ def gate_data(results: Sequence[GateResult]) -> dict[str, Any]:
         "kind": "Gate",
         "verdict": overall_verdict(results),
         "thresholds": {
-            "survivedLessPercent": MAX_PASS_RATE_DROP,
             "stallMoreSeconds": MAX_STALL_INCREASE,
             "toleranceZeroMoreSeconds": MAX_ZERO_TOLERANCE_INCREASE,
         },
