@@ -20,7 +20,7 @@ def _skip_bash_check() -> Iterator[None]:
     does ``gate/test_bash_check.py``.
     """
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("harness.gate.script_campaign.check_against_bash", lambda run, *_: (run, None))
+        patch.setattr("harness.gate.scripts.check_against_bash", lambda run, *_: (run, None))
         yield
 
 

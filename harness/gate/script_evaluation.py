@@ -10,7 +10,7 @@ A command that the lab skipped can leave the run without a result, and is report
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -21,9 +21,8 @@ from harness.cluster.runs.explanation import Explanation
 from harness.cluster.runs.lab_state import CheckerActionKind, StopReason
 from harness.cluster.runs.quorum import QuorumSample
 from harness.cluster.runs.recording import Recording
-from harness.emulator.sandbox.unsupported import UnsupportedCommand
 from harness.errors import BadInput, ExitCode
-from harness.gate.gaps import advise_without_stub, describe_unsupported, explain_gaps, list_command_gaps
+from harness.gate.gaps import explain_gaps, list_command_gaps
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures import steps
 from harness.procedures.steps import Kick
@@ -43,7 +42,6 @@ from harness.runbooks.stub_rules import suggest_stubs
 from harness.runner.explain import remedies
 from harness.runner.explain.failure import describe_quorum_loss, select_events
 from harness.runner.explain.trace import find_longest_stall
-from harness.util.quoting import clean
 
 BACKUP_COMMAND = re.compile(r"\b(?:ovsdb-client (?:-\S+ )*backup|cluster-to-standalone \S+) \S*ovn([ns]b)_db")
 
@@ -191,21 +189,3 @@ class OnlySkippedChanges(BadInput):
 
 def has_only_skipped_changes(run: ScriptRun) -> bool:
     return not run.changes and any(command.changes for command in run.refused)
-
-
-def format_skipped_commands(name: str, commands: Iterable[UnsupportedCommand]) -> list[str]:
-    """Return one line with the location of each of the ``commands`` of the script ``name``, without repetitions."""
-    lines = (
-        clean(f"SKIPPED: {command.file or name}:{command.line or '?'}: {describe_unsupported(command)}")
-        for command in commands
-    )
-    return list(dict.fromkeys(lines))
-
-
-def advise_on_skipped_commands(runs: Iterable[ScriptRun]) -> str:
-    """Return the next step that can give ``runs`` a result, or "" if no skipped command affects them."""
-    affected = [run for run in runs if run.skipped_commands]
-    if not affected:
-        return ""
-    advice = suggest_stubs(call for run in affected for call in run.missing_programs)
-    return advice or advise_without_stub(command for run in affected for command in run.skipped_commands)

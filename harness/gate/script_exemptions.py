@@ -6,8 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.gate.exemptions import CANNOT_RESUME, PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.gate.script_evaluation import summarize_script_run
+from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import is_same_failure
 from harness.rehearsal.single_run import RunSummary

@@ -16,7 +16,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.kube.requests import RecordedRequest
 from harness.errors import BadInput
-from harness.gate import corpus_stage, script_campaign
+from harness.gate import corpus_stage
 from harness.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
 from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.baselines.runner import BaseRunner, PlanBaseline
@@ -29,15 +29,6 @@ from harness.gate.exposure import find_exposures
 from harness.gate.fault_order import describe_script_sites, order_faults
 from harness.gate.lint_findings import drop_executed_lines
 from harness.gate.result import FAILED, FailureMode, GateResult
-from harness.gate.script_campaign import (
-    FAULTS,
-    SCRIPT_REQUEST,
-    Script,
-    check_missing_timeout,
-    find_causing_change,
-    infer_program_lab,
-    lint_script_run,
-)
 from harness.gate.script_evaluation import (
     explain_script_failure,
     find_lowest_tolerance_faults,
@@ -45,6 +36,18 @@ from harness.gate.script_evaluation import (
     summarize_script_run,
 )
 from harness.gate.script_exemptions import ScriptExemptions
+from harness.gate.script_lint import check_missing_timeout, lint_idle_program, lint_script_run, runbook_from_run
+from harness.gate.scripts import (
+    FAULTS,
+    SCRIPT_REQUEST,
+    Script,
+    enumerate_script_faults,
+    find_causing_change,
+    infer_program_lab,
+    require_changes,
+    require_lab_dependencies,
+    summarize_run,
+)
 from harness.gate.settings import GateSettings
 from harness.gate.stage_runner import GateProgressCallback, StageRunner
 from harness.gate.stages import (
@@ -84,13 +87,12 @@ def gate_program(
     """
     if baseline is not None:
         settings = settings.for_comparison()
-    script = Script(Path(subject.file), subject.arguments, subject.data)
-    inferred = infer_program_lab(subject, notify)
-    first, *further = _generate_fault_free_cases(subject, inferred, settings.profiles)
-    first_case = first.case
+    case = subject.first_case or Case(SCRIPT_REQUEST, infer_program_lab(subject, notify), max_stall=subject.max_stall)
+    first, *further = _generate_fault_free_cases(case, settings.profiles)
+    first_case, inferred, script = first.case, case.spec, Script.from_program(subject)
     runner = _ScriptRunner(subject, script, first_case, settings, notify)
     script = runner.script
-    script_campaign.require_lab_dependencies(subject, runner.first)
+    require_lab_dependencies(subject, runner.first)
     hazards = list(_generate_hazard_cases(subject, runner.first, first))
     fault_free = [first, *hazards, *further]
     other_releases = [replace(first_case, spec=replace(inferred, versions=other)) for other in settings.other_profiles]
@@ -116,32 +118,27 @@ def gate_program(
         subject, first_case.spec, runner.first, script.make_rerun_callback(first_case, settings.should_stop)
     )
     result.findings = tuple(dict.fromkeys([*result.rate_findings(lint_findings), *result.findings]))
-    runner.add_branch_findings(result, first_case.spec)
+    runner.add_branch_findings(result, None if script.home else first_case.spec)
     return result
 
 
-def _generate_fault_free_cases(subject: Subject, lab: ClusterSpec, profiles: Sequence[Versions]) -> Iterator[StageCase]:
-    """Yield a case for each profile. Repeat the profiles with other seeds to reach :data:`BASELINE_CLUSTERS`."""
+def _generate_fault_free_cases(first: Case, profiles: Sequence[Versions]) -> Iterator[StageCase]:
+    """Yield ``first`` on each profile. Repeat the profiles with other seeds to reach :data:`BASELINE_CLUSTERS`."""
+    lab = first.spec
     for number in range(max(BASELINE_CLUSTERS, len(profiles))):
         versions = profiles[number % len(profiles)]
-        has_moved_leader = number % 2 == 1
-        seed = None if number == 0 else number
+        has_moved_leader = first.moved if number % 2 == 0 else not first.moved
+        seed = first.seed if number == 0 else (first.seed or 0) + number
         variant = ClusterVariant(
             lab.members, "run as it is", has_moved_leader=has_moved_leader, versions=versions, base=lab
         )
-        case = Case(
-            SCRIPT_REQUEST,
-            replace(lab, versions=versions),
-            seed=seed,
-            moved=has_moved_leader,
-            max_stall=subject.max_stall,
-        )
+        case = replace(first, spec=replace(lab, versions=versions), seed=seed, moved=has_moved_leader)
         yield StageCase("calm", variant, case)
 
 
 def _generate_hazard_cases(subject: Subject, first: ScriptRun, stage_case: StageCase) -> Iterator[StageCase]:
     """Yield ``stage_case`` with each known hazard of the membership change that the run ``first`` made, if any."""
-    if (observed := script_campaign.runbook_from_run(subject, first)) is None:
+    if (observed := runbook_from_run(subject, first)) is None:
         return
     if observed.verb == PlanVerb.ADD:
         old_node, new_node = "", observed.node.name
@@ -165,7 +162,7 @@ def gate_idle_program(subject: Subject, settings: GateSettings) -> GateResult | 
     script, baseline, bash_check = Script(path, subject.arguments, subject.data).run_checked(case, settings.should_stop)
     if baseline.changes:
         return None
-    idle = script_campaign.lint_idle_program(
+    idle = lint_idle_program(
         subject, case.spec, baseline, settings.should_stop, execution_method=script.execution_method
     )
     if idle is None:
@@ -239,7 +236,7 @@ def gate_runbook(
     def pairs() -> Iterator[StageCase]:
         case = fault_free[0].case
         planned_faults = sorted(
-            script_campaign.enumerate_script_faults(case.spec, len(runner.first.changes), None),
+            enumerate_script_faults(case.spec, len(runner.first.changes), None),
             key=lambda fault: fault.step,
         )
         return (
@@ -268,7 +265,7 @@ def gate_runbook(
     _add_difference(result, difference)
     if runner.first.code == 0 and not runner.first.refused:
         with suppress(BadInput):  # A command for an object that the lab lacks had no effect, so it is still untested.
-            script_campaign.require_lab_dependencies(subject, runner.first)
+            require_lab_dependencies(subject, runner.first)
             result.findings = tuple(drop_executed_lines(result.findings, subject.to_runbook(shapes[0])[0]))
     runner.add_branch_findings(result, None)
     worst = [runner.replay_failure(failure, lines) for failure in result.failures[: settings.max_real_replays]]
@@ -302,8 +299,8 @@ class _ScriptRunner:
         else:
             self.script, self.first, self._bash_check = script, script.run(case, settings.should_stop), None
         if not settings.should_stop():
-            script_campaign.require_changes(script.path, self.first)
-        notify(f"fault-free run: {script_campaign.summarize_run(self.first)}")
+            require_changes(script.path, self.first)
+        notify(f"fault-free run: {summarize_run(self.first)}")
         self._results: dict[Case, ScriptRun] = {}
         self._uncounted_results = {case: self.first}
         self.base: BaseRunner | None = None
@@ -334,7 +331,7 @@ class _ScriptRunner:
         planned_faults = [
             *filter(
                 self._settings.selection.includes,
-                script_campaign.enumerate_script_faults(largest, changes, None, at_lowest),
+                enumerate_script_faults(largest, changes, None, at_lowest),
             )
         ]
         count, first = len({(fault.step, fault.fault_name) for fault in planned_faults}), fault_free_cases[0]

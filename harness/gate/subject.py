@@ -32,6 +32,7 @@ from harness.procedures.plan import Plan, is_guarded, is_python_procedure
 from harness.procedures.planning.validation import find_permanent_refusals
 from harness.procedures.request import PlanRequest, build_plan, build_reference_plan
 from harness.rehearsal import rebind
+from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.lab_setup import open_lab
 from harness.runbooks import lint, reader
@@ -113,6 +114,10 @@ class Subject:
     """The new nodes that the user has stated for a program, as ``NAME`` or ``NAME=ADDRESS``."""
     cluster_change: ClusterChange | None = None
     """For the base of a pull request, the difference between the stated clusters of both commits, if any."""
+    first_case: Case | None = None
+    """The fault-free case of a program if ``rehearse`` has selected it. Otherwise, the gate infers its cluster."""
+    replay_arguments: ReplayArguments | None = None
+    """The arguments with which ``rehearse`` has selected ``first_case``."""
 
     @classmethod
     def program(cls, name: str, data: bytes, base: ClusterSpec, arguments: tuple[str, ...]) -> Subject:

@@ -13,9 +13,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate import bash_comparison, script_campaign
+from harness.gate import bash_comparison, scripts
 from harness.gate.bash_check import BashOutcome
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script
+from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.rehearsal.case import Case
 from harness.rehearsal.worker_pool import never
 from harness.runbooks.execution.result import INTERPRETED, SANDBOX
@@ -36,7 +36,7 @@ IS_BASH = "[[ $- == *B* ]]"
 
 @pytest.fixture(autouse=True)
 def _enable_bash_check(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(script_campaign, "check_against_bash", bash_comparison.check_against_bash)
+    monkeypatch.setattr(scripts, "check_against_bash", bash_comparison.check_against_bash)
     monkeypatch.chdir(tmp_path)
 
 
@@ -82,8 +82,8 @@ def test_gate_tests_script_that_changes_nothing_in_interpreter() -> None:
 @needs_sandbox
 def test_rehearse_injects_faults_in_sandbox_if_bash_differs() -> None:
     write_script(f"if {IS_BASH}; then {ANNOTATE} checked=yes; fi")
-    report = json.loads(ovnswap("rehearse", "change.sh", "--as-is", *OPTIONS, "-o", "json").stdout)
-    assert (report["bashCheck"]["result"], report["runs"], report["calm"]["changes"]) == ("different", 2, 1)
+    report = json.loads(ovnswap("rehearse", "change.sh", "--as-is", *OPTIONS, "-o", "json").stdout)["subjects"][0]
+    assert (report["bashCheck"]["result"], report["verdict"]) == ("different", "passed")
     assert report["way"].startswith(SANDBOX)
 
 

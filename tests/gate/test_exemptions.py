@@ -12,10 +12,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.exemptions import PlanExemptions
 from harness.gate.result import is_failed_run
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.gate.script_evaluation import summarize_script_run
 from harness.gate.script_exemptions import ScriptExemptions
 from harness.gate.script_stages import gate_program
+from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.gate.stages import select_applicable_clusters
 from harness.gate.subject import Subject, built_in_subjects
 from harness.procedures import steps

@@ -10,7 +10,7 @@ import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
 from harness.cluster.spec import ClusterSpec
-from harness.gate import script_campaign
+from harness.gate import scripts
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.gate.engine import gate_plan
 from harness.gate.report.github import format_job_summary
@@ -81,8 +81,8 @@ def test_gate_reports_exposure_of_plan_without_failing_it() -> None:
 
 @pytest.mark.slow
 def test_script_fault_at_lowest_tolerance_costs_quorum(script_path: Path) -> None:
-    script = script_campaign.Script(script_path, (), script_path.read_bytes())
-    case = script_campaign.build_script_case(script_path, ClusterSpec(versions=V1_16_2), None, ())
+    script = scripts.Script(script_path, (), script_path.read_bytes())
+    case = scripts.build_script_case(script_path, ClusterSpec(versions=V1_16_2), None, ())
     baseline = script.run(case, lambda: False)
     exposure = measure_script_exposure(baseline)
     assert exposure is not None

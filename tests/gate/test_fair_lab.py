@@ -11,8 +11,8 @@ from harness import executors
 from harness.cluster import DATABASES
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script
 from harness.gate.script_evaluation import explain_script_failure
+from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.gate.subject import subjects_from_file
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.lab_setup import open_lab

@@ -10,7 +10,7 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.script_campaign import require_lab_dependencies
+from harness.gate.scripts import require_lab_dependencies
 from harness.gate.subject import Subject
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.execution.script_run import run_script

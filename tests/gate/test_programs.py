@@ -24,7 +24,7 @@ from harness.emulator.sandbox.unsupported import assess_unsupported
 from harness.errors import BadInput
 from harness.gate import script_stages
 from harness.gate.result import GateResult, StageResult, compute_metrics
-from harness.gate.script_campaign import check_missing_timeout
+from harness.gate.script_lint import check_missing_timeout
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
 from harness.invariants.base import Violation

@@ -7,7 +7,7 @@ import pytest
 
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
-from harness.gate.script_campaign import lint_script_run
+from harness.gate.script_lint import lint_script_run
 from harness.gate.subject import Subject
 from harness.runbooks.execution.script_run import run_script
 from tests.support.cli import ovnswap

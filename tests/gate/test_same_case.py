@@ -15,7 +15,7 @@ from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
 from harness.gate.baselines.compare import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE, list_regressions
 from harness.gate.baselines.runner import PlanBaseline
 from harness.gate.baselines.script import ProgramBaseline
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script, infer_program_lab
+from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab
 from harness.gate.subject import Subject, built_in_subjects
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.initial import LEADS, OLD_FILES

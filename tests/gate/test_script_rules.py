@@ -9,7 +9,7 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.gate.script_campaign import SCRIPT_REQUEST, require_lab_dependencies
+from harness.gate.scripts import SCRIPT_REQUEST, require_lab_dependencies
 from harness.gate.subject import Subject
 from harness.invariants.base import find_invariant_id
 from harness.rehearsal.case import Case, PlannedFault

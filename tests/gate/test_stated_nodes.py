@@ -9,7 +9,7 @@ import pytest
 from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput, ExitCode
-from harness.gate.script_campaign import build_script_case
+from harness.gate.scripts import build_script_case
 from tests.support.cli import error_of, ovnswap
 from tests.support.messages import mentions
 

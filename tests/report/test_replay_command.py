@@ -8,7 +8,7 @@ import pytest
 
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
-from harness.gate.script_campaign import SCRIPT_REQUEST
+from harness.gate.scripts import SCRIPT_REQUEST
 from harness.project.config import Statement
 from harness.project.stated_cluster import StatedCluster
 from harness.rehearsal.campaign import ReplayArguments

@@ -18,7 +18,7 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.script_campaign import build_script_case
+from harness.gate.scripts import build_script_case
 from harness.runbooks.execution import result, sandbox_lab, script_run
 from tests.support.paths import RUNBOOKS_DIR
 

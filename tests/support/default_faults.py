@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from harness.gate import script_campaign, script_stages
+from harness.gate import script_stages, scripts
 from harness.rehearsal.faults.catalogue import FAULTS
 
 
@@ -16,10 +16,10 @@ def use_default_faults(names: Sequence[str]) -> Iterator[None]:
 
     ``--faults`` is not a substitute, because it changes the verdict and drops cases of the corpus.
     """
-    for_scripts = tuple(name for name in names if name in script_campaign.FAULTS)
+    for_scripts = tuple(name for name in names if name in scripts.FAULTS)
     with (
         patch.dict(FAULTS, {name: FAULTS[name] for name in names}, clear=True),
-        patch.object(script_campaign, "FAULTS", for_scripts),
+        patch.object(scripts, "FAULTS", for_scripts),
         patch.object(script_stages, "FAULTS", for_scripts),
     ):
         yield

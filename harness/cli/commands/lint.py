@@ -191,7 +191,7 @@ def _read_or_run(
         and (primary or not programs.find_placeholder(content, file))
     ):
         from harness.cli.inputs.lab_spec import build_lab_spec
-        from harness.gate.script_campaign import lint_by_running
+        from harness.gate.script_lint import lint_by_running
 
         arguments = arguments or (node,) * bool(node and re.search(rb"\$\{?1\b", content))
         try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from contextlib import closing
 from dataclasses import replace
@@ -447,18 +446,7 @@ def _lab_source(context: click.Context, options: RehearseOptions, plan: Plan | N
 
 COMMANDLINE = ParameterSource.COMMANDLINE
 STEP_ONLY_PARAMETERS = frozenset(
-    (
-        "depth",
-        "faults",
-        "schedules",
-        "pairs",
-        "dask",
-        "replay_schedule",
-        "partial_heal",
-        "report",
-        "check",
-        "keep_cluster",
-    )
+    ("faults", "schedules", "pairs", "dask", "replay_schedule", "partial_heal", "report", "check", "keep_cluster")
 )
 """The parameters that do not apply to ``--as-is``, because a script has no steps."""
 
@@ -487,9 +475,9 @@ def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: 
         raise BadInput("--as-is supports only the simulator", todo="remove --backend")
     with block_signals():
         from harness.cli.inputs.scripts import choose_script
-        from harness.gate import script_campaign
+        from harness.cli.script_rehearsal import rehearse_script
+        from harness.gate.report.script_run import run_script_once
     print_message(f"on: {source.describe()}; the script has no access to anything else")
-    budget = parse_duration(options.time_budget) if options.time_budget else None
     lab = build_lab_from_source(context, source)
     script, case = choose_script(context, Path(file), lab.spec, settings, verb=verb or "", node=node)
     case = replace(case, spec=select_leaders(context, case.spec, lab.leaders, source))
@@ -498,52 +486,33 @@ def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: 
         case, seed=source.options.seed, pace=options.pace, moved=options.other_leader, planned_faults=planned_faults
     )
     case = replace(case, max_stall=settings.max_stall)
-    if options.is_one_run:
-        is_inferred = bool(case.spec.nodes) or (False if node else None)
-        replay_arguments = ReplayArguments(
-            file,
-            source.files,
-            source.options.node_ips,
-            node,
-            verb or "",
-            is_inferred,
-            settings.arguments,
-            stubs=tuple(map(str, script.stubs)),
-            members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
-            new_nodes=settings.new_nodes,
-            uses_sandbox=context.params["use_sandbox"],
-            stated_options=_list_omitted_options(context, source),
-        )
-        _report_releases(case.spec.versions)
-        text, code = script_campaign.run_script_once(script, case, replay_arguments, options.form)
-    else:
-        results = script_campaign.rehearse_script(script, case, options.runs, budget, options.jobs, print_message)
-        text = (
-            json_data.dump(script_campaign.script_results_data(file, results))
-            if options.form == "json"
-            else "\n".join(script_campaign.format_script_results(file, results))
-        )
-        code = results.exit_code
-        if code is ExitCode.OK and results.is_cut_short:
-            code = ExitCode.INCONCLUSIVE
-    write(_add_releases(text, case.spec.versions, options), options.path)
-    if options.is_one_run and code is ExitCode.FAILED:
+    is_inferred = bool(case.spec.nodes) or (False if node else None)
+    replay_arguments = ReplayArguments(
+        file,
+        source.files,
+        source.options.node_ips,
+        node,
+        verb or "",
+        is_inferred,
+        settings.arguments,
+        stubs=tuple(map(str, script.stubs)),
+        members=case.spec.members if case.spec.nodes and is_option_set(context, "members") else 0,
+        new_nodes=settings.new_nodes,
+        uses_sandbox=context.params["use_sandbox"],
+        stated_options=_list_omitted_options(context, source),
+    )
+    if not options.is_one_run:
+        context.exit(rehearse_script(script, case, replay_arguments, options))
+    _report_releases(case.spec.versions)
+    text, code = run_script_once(script, case, replay_arguments, options.form)
+    write(text, options.path)
+    if code is ExitCode.FAILED:
 
         def run_script(other: Case) -> single_run.RunSummary:
             return script.run(other, never).summary(other)
 
         _report_ovs_bug(explain_ovs_bug(run_script(case), run_script))
     context.exit(code)
-
-
-def _add_releases(report: str, versions: Versions, options: RehearseOptions) -> str:
-    """Return the formatted ``report`` of a script with the releases on which it ran. An event log is unchanged."""
-    if options.form == "json":
-        return json_data.dump(json.loads(report) | serialize_releases(versions))
-    if options.is_one_run:
-        return report
-    verdict, *rest = report.split("\n")
-    return "\n".join([verdict, *format_releases([versions]), *rest])
 
 
 def _validate_options(options: RehearseOptions, backend: str, subject: str) -> None:

@@ -12,7 +12,7 @@ from harness.cli.options.values import is_option_set
 from harness.cli.output import print_message
 from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script, build_script_case
+from harness.gate.scripts import SCRIPT_REQUEST, Script, build_script_case
 from harness.project.config import Statement
 from harness.project.stated_cluster import with_member_down
 from harness.rehearsal.case import Case

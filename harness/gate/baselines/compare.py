@@ -173,7 +173,7 @@ def list_tested_sizes(subject: Subject) -> tuple[int, ...]:
     """Return the sizes of the clusters on which the gate tests ``subject``."""
     if subject.procedure != ProcedureName.SCRIPT:
         return tuple(variant.members for variant in subject.select_clusters())
-    from harness.gate.script_campaign import infer_program_lab  # Most gates do not need the interpreter.
+    from harness.gate.scripts import infer_program_lab  # Most gates do not need the interpreter.
 
     with suppress(BadInput), use_stubs(subject.stubs):  # The gate reports the problem if it runs the program.
         return (infer_program_lab(subject).members,)

@@ -10,7 +10,6 @@ from pathlib import Path
 from harness.cluster.spec import ClusterSpec
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
-from harness.gate import script_campaign
 from harness.gate.baselines.case_mapping import (
     change_lab,
     list_affected_nodes,
@@ -22,8 +21,8 @@ from harness.gate.baselines.command_changes import compare_commands
 from harness.gate.baselines.runner import BaseRunner, Placements, is_script_case
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
-from harness.gate.script_campaign import SCRIPT_REQUEST, Script, infer_program_lab
 from harness.gate.script_evaluation import summarize_script_run
+from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab, require_changes, require_lab_dependencies
 from harness.gate.subject import KUBECTL_SECONDS, Subject, UnusableBaseline
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.lab_setup import open_lab
@@ -173,5 +172,5 @@ class ProgramBaseline(ScriptBaseline):
 
     def _require_usable(self, run: ScriptRun, should_stop: Callable[[], bool]) -> None:
         if not should_stop():
-            script_campaign.require_changes(self._script.path, run)
-            script_campaign.require_lab_dependencies(self.baseline, run)
+            require_changes(self._script.path, run)
+            require_lab_dependencies(self.baseline, run)

@@ -11,7 +11,6 @@ from pathlib import Path
 
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
-from harness.gate import script_campaign
 from harness.gate.bash_check import is_sandbox_required
 from harness.gate.mutation.runs import EQUIVALENT, MutantResult
 from harness.gate.mutation.scoring import (
@@ -22,8 +21,8 @@ from harness.gate.mutation.scoring import (
     limit_settings,
     sample_mutants,
 )
-from harness.gate.script_campaign import infer_program_lab
 from harness.gate.script_stages import gate_program
+from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
 from harness.rehearsal.case import Case
@@ -61,7 +60,7 @@ def score_script_mutants(
     changes nothing.
     """
     is_expired, path = settings.is_expired, Path(subject.file)
-    case = Case(script_campaign.SCRIPT_REQUEST, infer_program_lab(subject, notify))
+    case = Case(SCRIPT_REQUEST, infer_program_lab(subject, notify))
     baseline = run_script(path, case.spec, arguments=subject.arguments)
     if baseline.failures or not baseline.changes:
         raise BadInput(
@@ -95,7 +94,7 @@ def _evaluate_mutant(
 ) -> MutantResult | None:
     """Return the result for ``mutant``, or None if testing was stopped before it was known."""
     name, data = mutant
-    script = script_campaign.Script(Path(subject.file), subject.arguments, data, stubs=subject.stubs)
+    script = Script(Path(subject.file), subject.arguments, data, stubs=subject.stubs)
     if SYNTAX_ERROR.search(script.run(case).output):
         return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", 1, case)
     try:

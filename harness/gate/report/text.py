@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import Any
 
@@ -559,6 +560,8 @@ def format_replay_command(result: GateResult, case: Case) -> str:
 
 def build_replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
     tested = result.subject
+    if (given := tested.replay_arguments) is not None:
+        return replace(given, uses_sandbox=given.uses_sandbox or is_sandbox_required(result.bash_check))
     is_script, verb, node = (
         case.request.procedure == ProcedureName.SCRIPT,
         tested.verb if tested.shares_file else "",

@@ -19,7 +19,7 @@ from ci.pinned import V1_16_2
 from harness.cluster import DATABASES, health
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.spec import ClusterSpec
-from harness.gate.script_campaign import FAULTS, SCRIPT_REQUEST
+from harness.gate.scripts import FAULTS, SCRIPT_REQUEST
 from harness.invariants import OperatorAction
 from harness.invariants.base import find_violation
 from harness.invariants.procedure.quorum import QuorumMargin

@@ -30,7 +30,7 @@ from harness.cli.commands import guide
 from harness.cluster import CENTRAL, DATABASES, ClusterView, Versions
 from harness.cluster.spec import ClusterSpec
 from harness.export.script import render_script
-from harness.gate.script_campaign import FAULTS
+from harness.gate.scripts import FAULTS
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_plan

@@ -1,0 +1,58 @@
+"""Run ``ovnswap rehearse --as-is`` with faults: the gate's cases for a program, on the selected lab."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+
+from harness.cli.commands.gate import EXIT_CODES
+from harness.cli.inputs.gate import GateInput
+from harness.cli.options.budget import parse_duration
+from harness.cli.output import write
+from harness.cli.rehearsal_output import RehearseOptions
+from harness.errors import ExitCode
+from harness.gate.report.json_data import gate_data
+from harness.gate.report.text import format_gate_report
+from harness.gate.result import PASSED
+from harness.gate.scripts import Script
+from harness.gate.settings import GateSettings
+from harness.gate.subject import Subject
+from harness.rehearsal.campaign import ReplayArguments
+from harness.rehearsal.case import Case
+from harness.report import json_data
+from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
+from harness.runbooks.formats.source_file import read_bytes
+from harness.util.signals import stop_on_signals
+
+
+def rehearse_script(script: Script, case: Case, arguments: ReplayArguments, options: RehearseOptions) -> ExitCode:
+    """Gate ``script``, starting with the fault-free ``case``. Print the report, and return the exit code."""
+    with stop_on_signals() as stop:
+        settings = GateSettings(
+            depth=options.depth,
+            runs=options.runs,
+            budget=parse_duration(options.time_budget) if options.time_budget else None,
+            jobs=options.jobs or os.cpu_count() or 1,
+            profiles=(case.spec.versions,),
+            should_stop=stop,
+        )
+        (result,) = GateInput([], _build_subject(script, case, arguments)).run_gate(settings)
+    if options.form == "json":
+        data = gate_data([result]) | serialize_releases(case.spec.versions) | serialize_uncopied(case.spec)
+        write(json_data.dump(data), options.path)
+    else:
+        lines = format_gate_report([result], details=options.details)
+        write("\n".join(lines), options.path, folds=options.details or result.verdict != PASSED)
+    return ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[result.verdict]
+
+
+def _build_subject(script: Script, case: Case, arguments: ReplayArguments) -> Subject:
+    data = script.data or read_bytes(script.path)
+    program = Subject.program(arguments.subject, data, case.spec, arguments.arguments)
+    return replace(
+        program,
+        cluster_files=arguments.cluster_files,
+        max_stall=case.max_stall,
+        first_case=case,
+        replay_arguments=arguments,
+    )
