@@ -1,6 +1,6 @@
 # On every pull request, run your scenarios and gate each procedure whose files or settings have changed.
 # Once a week, search all procedures for rarer failures. Make only the job `ovnswap-result` a required check.
-# `ovnswap init` writes this file to .github/workflows/, and the script that it calls to ci/gate.sh.
+# `ovnswap init` writes this file to .github/workflows/.
 # Set OVNSWAP to the source from which you install ovnswap, and RUNBOOKS to the directory that is gated.
 # Replace TAG with a release tag or a commit, because a new release can change the verdicts.
 name: ovnswap
@@ -47,8 +47,8 @@ jobs:
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
       # The cases are the same on every runner. The budget is only a timeout for the whole job, with exit code 7.
       - run: >-
-          ci/gate.sh "${QUEUE_BASE:-origin/$GITHUB_BASE_REF}" "$RUNBOOKS" --shard "$SHARD" --time-budget 30m --sandbox
-          -o github
+          ovnswap gate --base "${QUEUE_BASE:-origin/$GITHUB_BASE_REF}" "$RUNBOOKS" --shard "$SHARD" --time-budget 30m
+          --sandbox --report gate-report -o github
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: "gate-${{ matrix.shard }}", path: gate-report}
@@ -81,8 +81,10 @@ jobs:
           sudo apt-get update && sudo apt-get install -y --no-install-recommends bubblewrap openvswitch-common ovn-common
           ovn-central && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: pip install "ovnswap[lab] @ $OVNSWAP"
-      # The procedures share the budget. Allow about 12 minutes for each.
-      - run: ci/gate.sh --search "$RUNBOOKS" --shard "$SHARD" --time-budget 60m --sandbox -o github
+      # The full list can take hours, so --runs limits it for each procedure. After a timeout, lower that or add shards.
+      - run: >-
+          ovnswap gate "$RUNBOOKS" --depth full --runs 1500 --shard "$SHARD" --time-budget 100m --sandbox
+          --report gate-report -o github
       - if: always()
         uses: actions/upload-artifact@v7
         with: {name: "search-${{ matrix.shard }}", path: gate-report}

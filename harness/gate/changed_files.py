@@ -1,10 +1,9 @@
-"""``ovnswap gate --list-affected``: decide which runbooks and procedures to test after files have changed.
+"""Select the procedures of a directory to gate: all of them, or those that a pull request affects.
 
-A file is skipped only if it is known not to be a procedure. Any other file is listed or causes an error, so that
-``ci/gate.sh`` cannot pass a change that was not evaluated.
+A file is skipped only if it is known not to be a procedure. Any other file is selected or causes an error, so that the
+gate cannot pass a change that was not evaluated.
 
 A procedure is also affected if its settings in ovnswap.toml, its cluster file, or a file that it reads has changed.
-Git's rename detection finds the name that it had in the base commit.
 """
 
 from __future__ import annotations
@@ -12,17 +11,14 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
-import subprocess
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness.errors import BadInput, parsing_file
+from harness.gate.base_commit import BaseCommit
 from harness.gate.cluster_matrix import FIRST_LEADS, VERSION_PROFILES, ClusterVariant
 from harness.gate.subject import Subject
-from harness.procedures.plan import is_python_procedure
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE
 from harness.project.procedure_modules import find_dependencies, find_procedure_modules, module_name, parse_module
@@ -42,33 +38,37 @@ UNREADABLE_DOCUMENTS = (".doc", ".docx", ".odt", ".pdf")
 IMAGE_EXTENSIONS = (".gif", ".jpeg", ".jpg", ".png", ".svg", ".webp")
 
 
-def select_procedures(
-    changed: Sequence[str],
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The procedures to gate, as arguments of the gate, and the error for each file that cannot be evaluated."""
+
+    procedures: Sequence[str]
+    errors: Mapping[str, BadInput]
+
+
+def select_all_procedures(root: Path, config: GateConfig, on_message: Callable[[str], None]) -> Selection:
+    """Select the procedures below ``root``, and those with a table in ``config``."""
+    project = _Project(root, config, on_message)
+    return project.select(list(map(config.name_procedure, config.procedures)), project.files)
+
+
+def select_changed_procedures(
     root: Path,
     config: GateConfig,
-    settings: ChangedSettings | None,
+    base: BaseCommit,
+    *,
+    cluster_files: Sequence[str] = (),
     on_message: Callable[[str], None],
-) -> tuple[list[str], list[BadInput]]:
-    """Return the procedures to gate, and an error for each file that cannot be evaluated.
+) -> Selection:
+    """Select the procedures below ``root`` or with a table in ``config`` that the changes since ``base`` affect.
 
-    Without ``settings``, each of the ``changed`` files can be a procedure. With it, they are all changes of a
-    repository, and only those below ``root`` or with a table in ``config`` can be.
+    ``cluster_files`` are those of the command line, which replace the stated ones.
     """
-    project, subjects, errors = _Project(root, config, on_message), list[str](), list[BadInput]()
-    names = [os.path.relpath(name) for name in changed]
-    if settings is not None:
-        subjects += settings.list_procedures()
-        names += project.files if settings.has_cluster_changed() else []
-    for name in dict.fromkeys(names):
-        try:
-            subjects += project.list_affected(name, is_candidate=settings is None or project.contains(name))
-        except BadInput as error:
-            errors.append(error)
-    if settings is None:  # Callers compare the result with the names that they passed.
-        given = {os.path.relpath(name): name for name in changed}
-        subjects = [given.get(name, name) for name in subjects]
-    # The gate would take a name with a leading dash for an option.
-    return [f"./{name}" if name.startswith("-") else name for name in dict.fromkeys(subjects)], errors
+    if not base.changed_files:
+        return Selection([], {})
+    project, settings = _Project(root, config, on_message), _ChangedSettings(config, base, cluster_files)
+    files = [*base.changed_files, *project.files] if settings.has_cluster_changed() else base.changed_files
+    return project.select(settings.list_procedures(), files)
 
 
 class _Project:
@@ -82,20 +82,30 @@ class _Project:
         self._readers = FileReaders(self.files)
         self._modules = [(module, find_dependencies(module)) for module in find_procedure_modules(root)]
 
-    def contains(self, name: str) -> bool:
+    def select(self, procedures: Sequence[str], files: Sequence[str]) -> Selection:
+        """Select ``procedures``, and the procedures that ``files`` affect. An error in one file hides no other file."""
+        selected, errors = list(procedures), dict[str, BadInput]()
+        for name in dict.fromkeys(files):
+            try:
+                selected += self._list_affected(name)
+            except BadInput as error:
+                errors[name] = error
+        # In a replay command, a name with a leading dash would be taken for an option.
+        names = [f"./{name}" if name.startswith("-") else name for name in dict.fromkeys(selected)]
+        return Selection(names, errors)
+
+    def _contains(self, name: str) -> bool:
         return name in self._declared or Path(os.path.abspath(name)).is_relative_to(os.path.abspath(self._root))
 
-    def list_affected(self, name: str, *, is_candidate: bool = True) -> list[str]:
+    def _list_affected(self, name: str) -> list[str]:
         """Return the procedures that read or import the file ``name``, and the file itself if it is a procedure."""
-        if "\n" in name and is_candidate:
-            raise BadInput(f"the file name {name!r} contains a line break", todo="rename the file")
         importers = self._find_importers(name)
         readers = [subject for reader in self._readers.find(name) for subject in self._list_for_reader(reader)]
         if not os.path.lexists(name):  # The deleted library may have had all of a script's cluster commands.
             scripts = filter(is_program, self._readers.find_sourcing(name))
             readers += [script for script in scripts if not self._is_library(script)]
         # Two libraries can source each other, so a library is left to its readers only if one of them is gated.
-        if not is_candidate or not os.path.lexists(name) or (readers and self._is_library(name)):
+        if not self._contains(name) or not os.path.lexists(name) or (readers and self._is_library(name)):
             return [*importers, *readers]
         own = _list_subjects(name, self._on_message, is_imported=bool(importers), is_quiet=bool(readers))
         return [*importers, *own, *readers]
@@ -191,17 +201,13 @@ def _calls_cluster_commands(path: Path, content: bytes) -> bool:
     )
 
 
-class ChangedSettings:
-    """The effect of the ``changed`` files on ``config``.
+class _ChangedSettings:
+    """The effect of the changes since ``base`` on ``config``."""
 
-    ``base`` is a copy of the current directory from the base commit. ``cluster_files`` are those of the command line,
-    which replace the stated ones.
-    """
-
-    def __init__(self, config: GateConfig, base: Path, changed: Sequence[str], cluster_files: Sequence[str]) -> None:
+    def __init__(self, config: GateConfig, base: BaseCommit, cluster_files: Sequence[str]) -> None:
         self._config, self._cluster_files = config, cluster_files
-        self._changed = {os.path.realpath(name) for name in changed}
-        self._previous = self._load_previous(base)
+        self._changed = {os.path.realpath(name) for name in base.changed_files}
+        self._previous = self._load_previous(base.directory)
 
     def _load_previous(self, base: Path) -> GateConfig | None:
         """Return the configuration of the base commit, or None if it is unknown."""
@@ -292,64 +298,15 @@ def _read_references(name: str) -> _Reader | None:
 
 
 def list_files(root: Path) -> Iterator[str]:
-    """Yield the files below ``root``, except hidden ones and those in virtualenvs or bytecode caches."""
+    """Yield the files below ``root``, except hidden ones and those in virtualenvs, bytecode caches or reports."""
     for directory, children, files in os.walk(root):
         children[:] = sorted(name for name in children if not _is_skipped(Path(directory, name)))
         yield from (os.path.relpath(Path(directory, name)) for name in sorted(files) if not name.startswith("."))
 
 
 def _is_skipped(directory: Path) -> bool:
-    return directory.name.startswith(".") or directory.name == "__pycache__" or (directory / "pyvenv.cfg").exists()
-
-
-def find_previous_name(name: str, base: Path) -> str | None:
-    """Return the previous name of the file or Python procedure ``name``, or None if it was not renamed.
-
-    ``base`` is a copy of the current directory from the base commit.
-    """
-    if os.path.exists(name) or not is_python_procedure(name):
-        return _find_previous_file(os.path.relpath(name), base)
-    module, _, function = name.partition(":")
-    path = module.replace(".", os.sep)
-    for file in (f"{path}.py", os.path.join(path, "__init__.py")):
-        previous = _find_previous_file(file, base)
-        if previous is not None and previous.endswith(".py"):
-            return f"{module_name(Path(previous))}:{function}"
-    return None
-
-
-def _find_previous_file(name: str, base: Path) -> str | None:
-    if not os.path.isfile(name) or os.path.lexists(base / name):
-        return None
-    old_files = (os.path.relpath(path, base) for path in base.rglob("*"))
-    deleted = [file for file in old_files if not os.path.lexists(file)]
-    if not deleted:
-        return None
-    # Git needs all added files, because another one may be more similar to the deleted file.
-    added = [file for file in _run_git(Path.cwd(), "ls-files", "-z") if not os.path.lexists(base / file)]
-    # ci/gate.sh passes only the files of the base commit, and not its ID, so compare two directories.
-    with TemporaryDirectory() as temporary:
-        root = Path(temporary)
-        _copy_files(deleted, base, root / "old")
-        _copy_files(added, Path.cwd(), root / "new")
-        options = ("--no-index", "--find-renames", "--diff-filter=R", "--name-status", "-z")
-        fields = _run_git(root, "diff", *options, "old", "new")
-    previous = dict(zip(fields[2::3], fields[1::3], strict=True)).get(f"new/{name}")
-    return previous and previous.removeprefix("old/")
-
-
-def _copy_files(names: Iterable[str], source: Path, destination: Path) -> None:
-    destination.mkdir()
-    for name in names:
-        if (source / name).is_file() and not (source / name).is_symlink():
-            (destination / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(source / name, destination / name)
-
-
-def _run_git(directory: Path, *arguments: str) -> list[str]:
-    """Return the fields that Git prints. If Git fails, there are none, so the procedure is gated as a new one."""
-    try:
-        process = subprocess.run(["git", *arguments], cwd=directory, capture_output=True, check=False)
-    except OSError:
-        return []
-    return os.fsdecode(process.stdout).split("\0")[:-1]
+    if directory.name.startswith(".") or directory.name == "__pycache__":
+        return True
+    # The gate's own reports quote the commands of procedures, so they would look like runbooks.
+    is_report = os.path.exists(directory / "gate.json") and os.path.exists(directory / "gate.html")
+    return is_report or os.path.exists(directory / "pyvenv.cfg")

@@ -24,21 +24,20 @@ def test_init_creates_passing_scenario_and_ci_files(tmp_path: Path) -> None:
     assert result.exit_code == 0
     command = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "scenarios/test_replace.py"]
     assert "1 passed" in subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
-    assert result.stdout.count("written: ") == 10
+    assert result.stdout.count("written: ") == 9
     assert len(corpus.load(shipped_path("scenarios/corpus"))) > 50, "the gate's corpus is part of the package"
-    assert (tmp_path / "ci" / "gate.sh").stat().st_mode & 0o100
     workflow = (tmp_path / ".github" / "workflows" / "ovnswap-gate.yaml").read_text()
     jobs = yaml.safe_load(workflow)["jobs"]
     assert jobs["scenarios"]["steps"][-1]["run"].endswith("pytest scenarios/")
-    assert any(step.get("run", "").startswith("ci/gate.sh") for step in jobs["gate"]["steps"])
+    assert any(step.get("run", "").startswith("ovnswap gate --base") for step in jobs["gate"]["steps"])
 
 
 def test_init_does_not_overwrite_existing_files(tmp_path: Path) -> None:
-    (tmp_path / "ci").mkdir()
-    (tmp_path / "ci" / "gate.sh").write_text("mine")
+    (tmp_path / "runbooks").mkdir()
+    (tmp_path / "runbooks" / "ours.py").write_text("mine")
     result = ovnswap("init", str(tmp_path))
-    assert f"{tmp_path}/ci/gate.sh" in result.stderr
-    assert (tmp_path / "ci" / "gate.sh").read_text() == "mine"
+    assert f"{tmp_path}/runbooks/ours.py" in result.stderr
+    assert (tmp_path / "runbooks" / "ours.py").read_text() == "mine"
     assert "written" not in ovnswap("init", str(tmp_path)).stdout
 
 

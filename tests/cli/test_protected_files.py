@@ -96,11 +96,11 @@ def test_output_does_not_overwrite_new_journal() -> None:
 
 
 def test_output_in_manifests_directory_replaces_earlier_output_but_not_manifest() -> None:
-    command_line = "gate steps.sh --list-affected . --manifests . -f"
-    Path("steps.sh").write_text(RUNBOOK, encoding="utf-8")
+    command_line = "gate missing.sh --manifests . -f"
     assert_refused(f"{command_line} rbac.yaml", "rbac.yaml", "kind: Role\nmetadata: {name: ours}\n")
     Path("gate.json").write_text('{"kind": "Gate"}', encoding="utf-8")
-    assert ovnswap(*command_line.split(), "gate.json").exit_code == ExitCode.OK
+    # The gate checks its output first, so this error shows that it has accepted the output.
+    assert "missing.sh" in error_of(ovnswap(*command_line.split(), "gate.json"), BadInput).seen
 
 
 def test_redact_does_not_overwrite_original() -> None:

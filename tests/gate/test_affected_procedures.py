@@ -1,4 +1,4 @@
-"""Tests for the procedures that ``ci/gate.sh`` gates after a change, which ``gate --list-affected`` selects."""
+"""Tests of the selection of procedures for ``gate DIRECTORY`` and ``gate --base``."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.errors import BadInput, ExitCode
-from tests.support.cli import error_of, ovnswap
+from harness.errors import BadInput
+from harness.gate.base_commit import BaseCommit
+from harness.gate.changed_files import Selection, select_all_procedures, select_changed_procedures
+from harness.project.config import GateConfig, load_config
+from tests.support.cli import SIM, error_of, ovnswap
 
 RESTART = "kubectl -n kube-system delete pod -l app=ovn-central\n"
 CONFIG = """[cluster]
@@ -47,14 +50,20 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(shutil.copytree(tmp_path / "base", tmp_path / "clone"))
 
 
-def run_selection(*changed: str, root: str = "runbooks"):
-    return ovnswap("gate", "--list-affected", root, "--base-directory", "../base", *changed)
+def read_config() -> GateConfig:
+    path = Path("ovnswap.toml").absolute()
+    return load_config(path) if path.exists() else GateConfig()
+
+
+def run_selection(*changed: str) -> Selection:
+    base = BaseCommit("0" * 40, Path("../base").resolve(), changed)
+    return select_changed_procedures(Path("runbooks"), read_config(), base, on_message=print)
 
 
 def select(*changed: str) -> set[str]:
-    result = run_selection(*changed)
-    assert result.exit_code == ExitCode.OK, result.output
-    return set(result.stdout.split())
+    selection = run_selection(*changed)
+    assert not selection.errors
+    return set(selection.procedures)
 
 
 def edit_config(old: str, new: str) -> None:
@@ -117,8 +126,8 @@ def test_deleted_configuration_selects_every_procedure_below_directory() -> None
 
 def test_file_that_cannot_be_evaluated_does_not_hide_other_procedures() -> None:
     Path("runbooks/broken.py").write_text("def remove(:")
-    result = run_selection("runbooks/broken.py", "runbooks/site.env")
-    assert (result.exit_code, result.stdout.split()) == (ExitCode.USAGE, ["runbooks/main.sh"])
+    selection = run_selection("runbooks/broken.py", "runbooks/site.env")
+    assert (list(selection.errors), selection.procedures) == (["runbooks/broken.py"], ["runbooks/main.sh"])
 
 
 @pytest.mark.parametrize(
@@ -126,22 +135,123 @@ def test_file_that_cannot_be_evaluated_does_not_hide_other_procedures() -> None:
 )
 def test_table_that_names_no_procedure_is_rejected(key: str) -> None:
     edit_config("tools/drain.sh", key)
-    for result in (run_selection("ovnswap.toml"), ovnswap("gate", "guarded:remove")):
+    for result in (ovnswap("gate", "runbooks"), ovnswap("gate", "guarded:remove")):
         assert key in error_of(result, BadInput).seen
 
 
 @pytest.mark.parametrize("key", ["runbooks.ours:remove", "guarded", "documented:add", "harness.procedures.guarded:add"])
 def test_table_of_python_procedure_is_accepted(key: str) -> None:
     edit_config("tools/drain.sh", key)
+    read_config().check_tables()
     assert key in select("ovnswap.toml")
 
 
-def test_project_in_subdirectory_must_be_gated_from_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without ``--base-directory``, the command only lists procedures, so it prints a warning instead."""
+@pytest.mark.parametrize("options", [(), ("--base", "HEAD")], ids=["all", "changed"])
+def test_project_in_subdirectory_must_be_gated_from_there(
+    options: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / ".git").mkdir()
     monkeypatch.chdir(tmp_path)
-    error = error_of(run_selection("clone/runbooks/main.sh", root="clone/runbooks"), BadInput)
-    assert "clone/ovnswap.toml" in error.seen
-    listed = ovnswap("gate", "--list-affected", "clone/runbooks", "clone/runbooks/main.sh")
-    assert (listed.exit_code, listed.stdout.split()) == (ExitCode.OK, ["clone/runbooks/main.sh"])
-    assert error.seen in listed.stderr
+    assert "clone/ovnswap.toml" in error_of(ovnswap("gate", "clone/runbooks", *options), BadInput).seen
+
+
+def test_directory_selects_every_procedure_but_no_library_or_report() -> None:
+    Path("runbooks/report").mkdir()
+    for name in ("gate.json", "gate.html", "summary.md"):
+        Path("runbooks/report", name).write_text(f"```\n{RESTART}```\n")
+    selection = select_all_procedures(Path("runbooks"), read_config(), print)
+    assert (set(selection.procedures), selection.errors) == (EVERY_PROCEDURE, {})
+
+
+@pytest.mark.parametrize(
+    ("named", "changed", "is_gated"),
+    [("./prod [1].txt", "prod [1].txt", True), ("link.txt", "prod [1].txt", True), ("prod [1].txt", "other", False)],
+)
+def test_unchanged_procedure_is_selected_only_if_stated_cluster_file_changed(
+    named: str, changed: str, is_gated: bool
+) -> None:
+    edit_config("members = 3", f"file = '{named}'")
+    Path("prod [1].txt").write_text("3 members")
+    Path("link.txt").symlink_to("prod [1].txt")
+    Path(changed).write_text("5 members")
+    assert select(changed) == (EVERY_PROCEDURE if is_gated else set())
+
+
+KICK = "kubectl ko nb kick 3f0a"
+CHANGED = {
+    "steps.md": f"1. {KICK}\n",
+    "session.txt": f"[root@net1 ~]# {KICK}\n",
+    "page.html": f"<html><body><ul><li><code>{KICK}</code></li></ul></body></html>\n",
+    "play.yaml": f"- hosts: net1\n  tasks:\n    - command: {KICK}\n",
+    "Makefile": f"out:\n\t{KICK}\n",
+    "out.rst": f".. code-block:: bash\n\n   {KICK}\n",
+    "tabs.yml": f"- hosts: net1\n\ttasks:\n    - command: {KICK}\n",
+    "swap.py": 'import subprocess\nsubprocess.run(["kubectl", "ko", "nb", "kick", "3f0a"])\n',
+    "liar.md": f"1. {KICK}\n2. echo not a runbook: or is it\n",
+}
+OTHERS = {
+    "README.md": "```\npip install ansible\n```\n",
+    "looks.md": "1. kubectl ko nb status\n",
+    "values.yaml": "# kubectl ko nb kick 3f0a\nMASTER_NODES: 10.9.0.15\n",
+    "page.py": "print('nothing of a cluster')\n",
+    "inventory.ini": "[masters]\nnet1\n",
+    "picture.png": "\x89PNG\r\n\0\0",
+    "empty.md": "",
+}
+PROCEDURE = """from harness import procedures
+from . import rules
+
+def remove(view, name):
+    return rules.adjust(procedures.guarded.remove(view, name))
+"""
+
+
+def add_files(files: dict[str, str]) -> list[str]:
+    """Replace the content of ``runbooks`` with ``files``, and return their paths."""
+    shutil.rmtree("runbooks")
+    Path("runbooks").mkdir()
+    for name, text in files.items():
+        Path("runbooks", name).write_text(text, encoding="utf-8")
+    return [f"runbooks/{name}" for name in files]
+
+
+def test_selection_omits_only_files_that_do_not_change_cluster() -> None:
+    assert select(*add_files(CHANGED | OTHERS)) == {f"runbooks/{name}" for name in CHANGED}
+
+
+def test_selection_includes_script_that_only_calls_another_script() -> None:
+    add_files({"main.sh": "#!/bin/sh\npython3 swap.py\n", "swap.py": CHANGED["swap.py"]})
+    assert select("runbooks/main.sh") == {"runbooks/main.sh"}
+
+
+@pytest.mark.parametrize("name", ["runbooks/plan.json", "runbooks/plan.yaml"])
+def test_selection_includes_saved_plan_even_if_damaged(name: str) -> None:
+    assert ovnswap("plan", "remove", "kube-ovn-control-plane3", *SIM, "-f", name).exit_code == 0
+    text = Path(name).read_text(encoding="utf-8")
+    for content in (text, text[:100], text.replace("Plan", "Plam")):
+        Path(name).write_text(content, encoding="utf-8")
+        assert select(name) == {name}
+
+
+@pytest.mark.parametrize("changed", ["ours.py", "rules.py", "limits.py", "deleted.py", "__init__.py"])
+def test_selection_includes_procedure_that_imports_changed_module(changed: str) -> None:
+    unrelated = "import harness\nraise SystemExit(1)\ndef add(view, name): ...\n"
+    rules = "import harness, runbooks.limits\nfrom .deleted import adjust\n"
+    add_files({"ours.py": PROCEDURE, "rules.py": rules, "limits.py": "", "__init__.py": "", "b.py": unrelated})
+    others = {"runbooks.b:add"} if changed == "__init__.py" else set()
+    assert select(f"runbooks/{changed}") == {*others, "runbooks.ours:remove"}
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("syntax.py", "def remove(:"),
+        ("unnamed.py", "import harness\ndef drain(cluster, name): ...\n"),
+        ("not-a-module.py", PROCEDURE),
+        ("runbook.pdf", "%PDF\0"),
+    ],
+)
+def test_selection_reports_file_that_cannot_be_evaluated(name: str, text: str) -> None:
+    names = add_files({name: text})
+    selection = run_selection(*names)
+    assert (selection.procedures, list(selection.errors)) == ([], names)

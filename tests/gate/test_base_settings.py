@@ -52,7 +52,7 @@ def create_base(tmp_path, script=FREEZE, config=CLUSTER + TABLE, files=None):
 
 
 def gate(repository, code, *options):
-    process = repository.run_script(*(options or SHORT))
+    process = repository.run_gate(*(options or SHORT))
     assert process.returncode == code, process.stdout + process.stderr
     repository.output = process.stdout + process.stderr
     (result,) = repository.read_results()

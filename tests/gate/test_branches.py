@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 
 import pytest
 
 from harness.errors import ExitCode
+from harness.gate.changed_files import select_all_procedures
+from harness.project.config import GateConfig
 from harness.runbooks.execution.sandbox_lab import sandbox_unavailable_reason
 from harness.runbooks.unreached import Effect, find_changing_commands, find_effects
 from tests.support.cli import ovnswap
@@ -54,7 +57,7 @@ def test_lint_fails_watchdog_that_wipes_broken_cluster(tmp_path: Path, condition
 def test_gate_fails_watchdog_and_ci_does_not_skip_it(tmp_path: Path) -> None:
     path = write(tmp_path, f"kubectl ko nb dbstatus | grep -q inconsistent || exit 0\n{WIPE}")
     assert ovnswap("gate", path, *FEW_RUNS).exit_code == ExitCode.FAILED
-    assert ovnswap("gate", "--list-affected", str(tmp_path), path).stdout.split() == [path]
+    assert select_all_procedures(tmp_path, GateConfig(), print).procedures == [os.path.relpath(path)]
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""Gate pull requests with ``ci/gate.sh`` on a base that already fails. Most tests select one fault type."""
+"""Gate pull requests with ``gate --base`` on a base that already fails. Most tests select one fault type."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def create_base(tmp_path, script, files=None):
 
 
 def gate(repository, code, *options):
-    process = repository.run_script(*options)
+    process = repository.run_gate(*options)
     assert process.returncode == code, process.stdout + process.stderr
     repository.output = process.stdout
     return repository.read_results()[0]
@@ -142,7 +142,7 @@ RESET = '[ -z "${RESET:-}" ] || reset_member "$node"\n'
 def test_unreached_branch_is_inherited_but_new_one_is_not(old, new, untested, tmp_path):
     repository = create_base(tmp_path, CORRECT + SOURCE + RESET, {"runbooks/lib.sh": LIBRARY})
     repository.edit(SCRIPT, old, new)
-    process = repository.run_script(*ONE_RUN)
+    process = repository.run_gate(*ONE_RUN)
     result = repository.read_results()[0]["pullRequest"]
     assert (process.returncode != 0, [text.split()[0] for text in result["untested"]]) == (bool(untested), untested)
     assert "runbooks/lib.sh:2 did not run" in read_visible_summary(repository).partition("[!WARNING]")[2]
@@ -234,7 +234,7 @@ def test_summary_starts_with_failure_line_fix_and_working_replay(tmp_path, monke
     gate(repository, 1, *NODE_LOSS)
     failure = repository.read_results()[1]["stories"][0]
     lead = read_visible_summary(repository).partition("first.sh")[0]
-    assert lead.startswith(f"### {SCRIPT}: failed")
+    assert lead.partition("### ")[2].startswith(f"{SCRIPT}: failed")
     assert f"{SCRIPT}:5" in lead
     assert failure["explanation"]["fix"] in lead
     assert not re.search(r"\bDB\b|\b0 s", lead)
@@ -255,6 +255,6 @@ def test_cases_depend_on_neither_base_nor_workers_nor_timeout(tmp_path):
 def test_scheduled_search_fails_for_unchanged_procedure(tmp_path):
     repository = create_base(tmp_path, LEFT_PAUSED)
     short = "--runs 1 --jobs 1 --replays 0"
-    process = repository.run_workflow(job_name="search", function_options=short, file_options=short)
+    process = repository.run_workflow(job_name="search", options=short)
     verdicts = {result["subject"]: result["verdict"] for result in repository.read_results()}
     assert (process.returncode, verdicts[SCRIPT], verdicts["runbooks.ours:remove"]) == (1, "failed", "passed")

@@ -53,7 +53,7 @@ def open_pull_request(tmp_path, name: str) -> Repository:
 def test_gate_passes_harmless_pull_request_and_inherits_old_bug(tmp_path, name):
     repository = open_pull_request(tmp_path, name)
 
-    process = repository.run_script(*NODE_LOSS)
+    process = repository.run_gate(*NODE_LOSS)
 
     assert process.returncode == 0, process.stdout + process.stderr
     (result,) = repository.read_results()
@@ -65,9 +65,9 @@ def test_gate_passes_harmless_pull_request_and_inherits_old_bug(tmp_path, name):
 def test_gate_blocks_harmful_pull_request_and_shows_new_bug(tmp_path, name):
     repository = open_pull_request(tmp_path, name)
 
-    process = repository.run_script(*NODE_LOSS)
+    process = repository.run_gate(*NODE_LOSS)
 
     assert process.returncode == 1, process.stdout + process.stderr
-    (summary,) = repository.reports.glob("*/summary.md")
+    summary = repository.reports / "summary.md"
     blocking_part, _, _ = summary.read_text().partition("> [!WARNING]")
     assert PULL_REQUESTS[name]["new_bug"] in blocking_part

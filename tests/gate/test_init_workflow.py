@@ -16,10 +16,8 @@ from tests.support.pull_requests import SHARDS, create_repository
 pytestmark = [pytest.mark.slow, pytest.mark.needs_system]
 
 RELEASES = ("--kube-ovn", "v1.15.24", "--kubernetes", "1.33", "--members", "3")
-SHORT = {
-    "function_options": "--faults crash --replays 0 --jobs 1 --runs 40",
-    "file_options": "--faults failed-call --replays 0 --jobs 1",
-}
+FUNCTION_OPTIONS = "--faults crash --replays 0 --jobs 1 --runs 40"
+FILE_OPTIONS = "--faults failed-call --replays 0 --jobs 1"
 SCRIPT = """#!/bin/bash
 set -euo pipefail
 . "$(dirname "$0")/settings.env"
@@ -92,7 +90,7 @@ def test_workflow_fails_only_harmful_change(kind: str, subdirectory: str, is_har
     repository = create_repository(tmp_path, FILES, *RELEASES, subdirectory=subdirectory)
     name, harmless, harmful = CHANGES[kind]
     repository.edit(f"runbooks/{name}", *(harmful if is_harmful else harmless))
-    process = repository.run_workflow(**SHORT)
+    process = repository.run_workflow(options=FUNCTION_OPTIONS if kind == "python" else FILE_OPTIONS)
     assert process.returncode == int(is_harmful), process.stdout + process.stderr
     (result,) = repository.read_results()
     assert result["kubeOvnReleases"] == ["v1.15.24"]
@@ -122,7 +120,7 @@ def test_workflow_does_not_pass_deleted_library(tmp_path: Path) -> None:
     repository = create_repository(tmp_path, FILES, *RELEASES)
     (repository.project / "runbooks/lib/pods.sh").unlink()
     repository.commit()
-    process = repository.run_workflow(**SHORT)
+    process = repository.run_workflow(options=FILE_OPTIONS)
     assert process.returncode in (1, 2)
     assert "pods.sh" in process.stdout + process.stderr
 
@@ -131,5 +129,5 @@ def test_workflow_gates_nothing_for_unrelated_change(tmp_path: Path) -> None:
     repository = create_repository(tmp_path, FILES, *RELEASES, subdirectory="network")
     (repository.root / "restart.sh").write_text("#!/bin/sh\nkubectl -n kube-system delete pods -l app=ovn-central\n")
     repository.commit()
-    process = repository.run_workflow(**SHORT)
+    process = repository.run_workflow(options=FILE_OPTIONS)
     assert (process.returncode, repository.read_results()) == (0, [])

@@ -104,9 +104,9 @@ def test_change_of_library_gates_script_against_library_of_base(repository, sele
     (repository / "lib/pods.sh").write_text(LIBRARY.replace("=kube-ovn-control-plane3", selector))
     options = ["--members", "3", "--faults", "stop", "--runs", "1", "--jobs", "1", "--replays", "0"]
     process = subprocess.run(
-        ["bash", ROOT / "ci/gate.sh", "HEAD", "ops", "-v", *options],
+        [sys.executable, "-m", "harness", "gate", "--base", "HEAD", "ops", "-v", *options],
         cwd=repository,
-        env={**os.environ, "PYTHONPATH": str(ROOT), "OVNSWAP_COMMAND": f"{sys.executable} -m harness"},
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
         capture_output=True,
         text=True,
         check=False,

@@ -16,6 +16,7 @@ from harness.gate.baselines.read_files import APPROVALS_FILE
 from harness.runbooks.execution.program import infer_program_cluster
 from tests.support.cli import PAGE, ovnswap
 from tests.support.gate_programs import in_a_sandbox
+from tests.support.git_project import commit_files, git, needs_git
 from tests.support.messages import labeled
 
 pytestmark = pytest.mark.slow
@@ -104,15 +105,19 @@ def test_single_run_of_runbook_is_inconclusive_if_it_stops_before_line() -> None
     assert re.search("outcome: inconclusive: .*remove.txt:4", result.stdout)
 
 
+@needs_git
 def test_pull_request_can_approve_program_whose_only_change_is_skipped() -> None:
+    git("init", "--quiet")
+    commit_files({".gitignore": ""})
     write_script("set -e", PATCH, CORDON)
-    Path("base").mkdir()
-    first = ovnswap(*GATE, "--base-directory", "base")
+    git("add", "job.sh")
+    command = ("gate", "--base", "HEAD", *FEW_RUNS, "--replays", "0")
+    first = ovnswap(*command)
     assert first.exit_code == ExitCode.INCONCLUSIVE, first.output
     digest = re.search(r"(?m)^  ([0-9a-f]{12,})$", first.stdout)
     assert digest is not None, first.output
     Path(APPROVALS_FILE).write_text(f"{digest[1]} tested on a disposable cluster\n")
-    approved = ovnswap(*GATE, "--base-directory", "base")
+    approved = ovnswap(*command)
     assert approved.exit_code == ExitCode.OK, approved.output
 
 

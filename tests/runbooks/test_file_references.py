@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from harness.gate.changed_files import select_procedures
+from harness.gate.base_commit import BaseCommit
+from harness.gate.changed_files import Selection, select_changed_procedures
 from harness.project.config import GateConfig
 from harness.runbooks.formats.source_file import find_called_files
 
@@ -68,4 +69,6 @@ def test_library_of_library_selects_script(repository, monkeypatch, is_deleted: 
     (repository / "lib/kube.sh").write_text('. "$(dirname "${BASH_SOURCE[0]}")/log.sh"\n')
     if is_deleted:
         (repository / "lib/log.sh").unlink()
-    assert select_procedures(["lib/log.sh"], repository, GateConfig(), None, print) == (["ops/run.sh"], [])
+    base = BaseCommit("0" * 40, repository, ("lib/log.sh",))
+    selection = select_changed_procedures(repository / "ops", GateConfig(), base, on_message=print)
+    assert selection == Selection(["ops/run.sh"], {})

@@ -1,6 +1,6 @@
 """Measure the gate's false alarm rate on harmless edits to the example procedures.
 
-Each edit is gated against the unchanged example, as ``ci/gate.sh`` would do. Exit code 1 is a false alarm. The edits
+Each edit is gated against the unchanged example, as ``gate --base`` would do. Exit code 1 is a false alarm. The edits
 are model-labelled. Run ``python -m tests.support.harmless_edits [--runs N] [NAME...]``.
 """
 

@@ -18,14 +18,9 @@ from tests.support.cli import ovnswap
 from tests.support.paths import ROOT
 
 WRAPPER = """#!/bin/sh
-case "$1 $2" in
-  'gate --'*) ;;
-  'gate '*:*) set -- "$@" {function_options} ;;
-  'gate '*) set -- "$@" {file_options} ;;
-esac
-exec {python} -m harness "$@"
+exec {python} -m harness "$@" {options}
 """
-"""The program ``ovnswap`` on the workflow's PATH. It can add options that shorten the gate of a function or file."""
+"""The program ``ovnswap`` on the workflow's PATH. It can add options that shorten the gate."""
 
 
 @dataclass
@@ -50,18 +45,14 @@ class Repository:
         self.commit()
 
     def run_workflow(
-        self, shard: int = 1, *, job_name: str = "gate", function_options: str = "", file_options: str = ""
+        self, shard: int = 1, *, job_name: str = "gate", options: str = ""
     ) -> subprocess.CompletedProcess[str]:
         """Run the gate's step for one shard, in the directory and with the shell that GitHub Actions uses."""
         workflow = yaml.safe_load((self.root / WORKFLOW_PATH).read_text())
         job = workflow["jobs"][job_name]
         *_, gate, upload = job["steps"]
         (tools := self.root.parent / "tools").mkdir(exist_ok=True)
-        (tools / "ovnswap").write_text(
-            WRAPPER.format(
-                python=shlex.quote(sys.executable), function_options=function_options, file_options=file_options
-            )
-        )
+        (tools / "ovnswap").write_text(WRAPPER.format(python=shlex.quote(sys.executable), options=options))
         (tools / "ovnswap").chmod(0o755)
         env = {
             **os.environ,
@@ -78,23 +69,22 @@ class Repository:
         command = ["bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", gate["run"]]
         return subprocess.run(command, cwd=directory, env=env, capture_output=True, text=True, check=False)
 
-    def run_script(self, *options: str) -> subprocess.CompletedProcess[str]:
-        """Run ``ci/gate.sh`` without shards, as another CI system would."""
+    def run_gate(self, *options: str) -> subprocess.CompletedProcess[str]:
+        """Run ``gate --base`` without shards, as another CI system would."""
         self.reports = self.project / "gate-report"
         (self.root.parent / "summary.md").write_text("")
         env = {
             **os.environ,
             "PYTHONPATH": str(ROOT),
-            "OVNSWAP_COMMAND": f"{sys.executable} -m harness",
             "GITHUB_STEP_SUMMARY": str(self.root.parent / "summary.md"),
         }
-        command = ["ci/gate.sh", "origin/main", "runbooks", "--jobs", "1", "--replays", "0", *options]
+        command = [sys.executable, "-m", "harness", "gate", "--base", "origin/main", "runbooks"]
+        command += ["--report", "gate-report", "--jobs", "1", "--replays", "0", *options]
         return subprocess.run(command, cwd=self.project, env=env, capture_output=True, text=True, check=False)
 
     def read_results(self) -> list[dict]:
-        """Return the result of each procedure from the reports that the workflow uploads."""
-        reports = sorted(self.reports.glob("*/gate.json"))
-        return [subject for report in reports for subject in json.loads(report.read_text())["subjects"]]
+        """Return the result of each procedure from the report that the workflow uploads."""
+        return json.loads((self.reports / "gate.json").read_text())["subjects"]
 
 
 def create_repository(tmp_path: Path, files: Mapping[str, str], *options: str, subdirectory: str = ".") -> Repository:

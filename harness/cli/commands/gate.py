@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import nullcontext, suppress
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import click
 
+from harness.cli.directory_gate import gate_directory
+from harness.cli.gate_output import REPORT_FILES, write_reports
 from harness.cli.inputs import programs
 from harness.cli.inputs.files import is_existing_input
 from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
@@ -26,7 +29,7 @@ from harness.cli.options.common import (
     output_options,
     shared_option,
 )
-from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
+from harness.cli.options.gate import GateOptions, OptionResolver, load_gate_config
 from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
     PROGRESS_INTERVAL,
@@ -34,20 +37,17 @@ from harness.cli.output import (
     make_directory,
     print_message,
     write,
-    write_atomically,
 )
 from harness.cli.protected_files import check_not_protected
 from harness.cluster.procedure_names import ProcedureName
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput, ExitCode
 from harness.gate import corpus_stage
-from harness.gate.baselines.approvals import PullRequestApproval, add_expired_approvals, parse_approvals
-from harness.gate.baselines.inheritance import inherit_gaps
+from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
 from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.changed_files import ChangedSettings, select_procedures
 from harness.gate.mutation import scoring
 from harness.gate.mutation.runs import MutantResult
-from harness.gate.report.github import SUMMARY_LIMIT, format_annotations, format_job_summary, format_program_annotation
+from harness.gate.report.github import format_annotations, format_job_summary, format_program_annotation
 from harness.gate.report.json_data import gate_data, overall_verdict
 from harness.gate.report.junit import format_junit
 from harness.gate.report.mutants import format_mutation_scores, mutants_data
@@ -55,7 +55,7 @@ from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, ControllerReport, GateResult, overall_exit_code
 from harness.gate.settings import QUICK_RUNS, CaseSelection, GateSettings, PullRequest, Shard
-from harness.gate.subject import Subject, UnusableBaseline, match_built_in_procedures
+from harness.gate.subject import Subject, match_built_in_procedures
 from harness.operations.settings import state_directory
 from harness.pasted.collect import is_cluster_file
 from harness.project.find import CONFIG_FILE
@@ -63,24 +63,27 @@ from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import get_fault
 from harness.rehearsal.worker_pool import connect_workers
 from harness.report import json_data
-from harness.report.page import render
 from harness.runbooks import reader
 from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
 from harness.util.phrases import count_noun
-from harness.util.quoting import quote_path
 from harness.util.signals import stop_on_signals
 
 EXIT_CODES = {PASSED: ExitCode.OK, FAILED: ExitCode.FAILED, INCONCLUSIVE: ExitCode.INCONCLUSIVE}
 
 _SELECTION_OPTIONS = ("faults", "shard", "dask")
-_REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
 
 
 @click.command(cls=programs.PassthroughCommand)
-@click.argument("subjects", metavar="RUNBOOK|PLAN|PROCEDURE... [-- ARGUMENT...]", nargs=-1)
+@click.argument("subjects", metavar="RUNBOOK|PLAN|PROCEDURE|DIR... [-- ARGUMENT...]", nargs=-1)
+@click.option(
+    "--base",
+    "base_reference",
+    metavar="REF",
+    help="Gate the procedures in DIR (default: the current directory) that have changed since the merge base of this "
+    "Git commit and HEAD, each against its version there.",
+)
 @click.option(
     "--against",
-    "base",
     metavar="BASE",
     help="Compare the steps and the runs with this runbook or procedure, and fail only if the result is worse. "
     f"To accept an intended difference, add the digest that the gate prints to ./{APPROVALS_FILE}.",
@@ -228,24 +231,16 @@ _REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html"
     metavar="FILE",
     help="Append a GitHub job summary to this file. Default: $GITHUB_STEP_SUMMARY.",
 )
-@click.option(
-    "--list-affected",
-    "search_root",
-    type=click.Path(path_type=Path),
-    metavar="DIR",
-    help="Run nothing. Treat the arguments as changed files, and print what must be gated, one per line. This includes "
-    "the procedures below DIR that import or read them.",
-)
-@click.option("--base-directory", type=click.Path(path_type=Path), hidden=True)  # For ci/gate.sh.
-@click.option("--pull-request", "--share-budget", is_flag=True, hidden=True, expose_value=False)  # For ci/gate.sh.
 @output_options("text", "json", "junit", "github")
 @details_option
 @click.pass_context
-def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path | None, **_: object) -> None:
+def gate(context: click.Context, /, subjects: tuple[str, ...], **_: object) -> None:
     """Check whether each RUNBOOK, saved PLAN or PROCEDURE is safe to use.
 
     PROCEDURE is guarded, documented, one of their verbs (guarded:remove), or your own Python function as
     package.module:function. The function is imported from the current directory and runs without a sandbox.
+
+    A directory DIR stands for all procedures below it and in ovnswap.toml, which get one overall verdict.
 
     The gate simulates each argument on the cluster that ovnswap.toml or the options state, or else on the newest
     examined releases. It runs a fixed list of cases: fault-free runs, random schedules, single faults and known
@@ -256,8 +251,8 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     name. So are the files that `ovnswap plan` exports. Playbooks, Makefiles and Python programs run in a bubblewrap
     sandbox. Without one, they are only analyzed.
 
-    With --against, each failed case is repeated on BASE. A failure that BASE has too is a warning, unless it loses
-    writes.
+    With --base or --against, each failed case is repeated on the previous version. A failure that it has too is a
+    warning, unless it loses writes.
 
     With --mutants, the gate injects one bug at a time, and counts the mutants that it fails in a short test. Add
     --against to measure it with a baseline. --runs N samples N mutants. The exit code is 1 if the gate fails fewer than
@@ -271,74 +266,48 @@ def gate(context: click.Context, /, subjects: tuple[str, ...], search_root: Path
     check_writable(options.path)
     if options.job_summary is not None:
         check_not_protected(options.job_summary)
-    if not subjects and options.controller is None:
+    needs_subject = options.controller is None and options.base_reference is None
+    if not subjects and needs_subject:
         raise click.MissingParameter(ctx=context, param=context.command.params[0])
-    if search_root is not None:
-        context.exit(_print_affected(subjects, search_root, options.base_directory, options))
     subjects, cluster_files = _split_arguments(subjects, needed=options.controller is None)
     options = replace(options, froms=(*options.froms, *cluster_files), arguments=context.meta[programs.ARGUMENTS])
     if options.controller is not None:
         options.reject_options("--controller", "stub")
     elif options.fault:
         raise BadInput("--fault has no effect without --controller", todo="to select fault types, use --faults")
+    if options.as_is:
+        options.reject_options("--as-is", "accept_stall", "node", "verb", "mutants")
+    if options.base_reference is not None or (needs_subject and _is_directory_argument(subjects[0])):
+        context.exit(gate_directory(subjects, options, _build_settings(options)))
     resolver = OptionResolver(options, load_gate_config(options))
     resolve = resolver.resolve
     if options.controller is not None:
         context.exit(_run_controller(options.controller, subjects, resolve("")))
-    if options.as_is:
-        options.reject_options("--as-is", "accept_stall", "node", "verb", "mutants")
-    make_directory(options.report, _REPORT_FILES)
+    make_directory(options.report, REPORT_FILES)
     settings = _build_settings(options)
     if options.mutants:
         context.exit(run_mutation_tests(subjects, options, settings, resolve))
     context.exit(_run_gates([load_job(name, resolver) for name in subjects], options, settings))
 
 
-def _print_affected(changed: Sequence[str], root: Path, base: Path | None, options: GateOptions) -> ExitCode:
-    """Implement ``--list-affected``. ``base`` is a copy of the current directory from the base commit.
-
-    A file that cannot be evaluated does not hide the other procedures.
-    """
-    config = load_gate_config(options, announces=False)
-    if ignored := find_ignored_config(options, config, root):
-        problem = f"{ignored} does not apply in the current directory"
-        todo = f"run ci/gate.sh from {quote_path(ignored.parent)}, or pass --config"
-        if base is not None:
-            raise BadInput(problem, why="the procedures would be gated on another cluster", todo=todo)
-        print_message(f"warning: {problem} -> {todo}")
-    settings = ChangedSettings(config, base, changed, options.froms) if base is not None else None
-    affected, errors = select_procedures(changed, root, config, settings, print_message)
-    if affected:
-        # ci/gate.sh passes on the options of the gate, whose --file is for the verdicts.
-        write("\n".join(affected), options.path if base is None else None)
-    for error in errors[:-1]:
-        print_message(f"ovnswap: {error}")
-    if errors:
-        raise errors[-1]
-    return ExitCode.OK
+def _is_directory_argument(name: str) -> bool:
+    return os.path.isdir(name) and not match_built_in_procedures(name)
 
 
 def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSettings) -> ExitCode:
-    # Read the file even without a baseline. After an error, ci/gate.sh gates the procedure again without --against.
-    approvals = parse_approvals(read_file_start(APPROVALS_FILE)) if Path(APPROVALS_FILE).exists() else {}
+    pull_request = PullRequest(read_approvals())
+    if options.against is not None:
+        settings = replace(settings, pull_request=pull_request)
     results: list[GateResult] = []
     with connect_workers(options.dask) if options.dask else nullcontext() as pool, stop_on_signals() as stop:
         for job in jobs:
-            selected = replace(_with_releases(settings, job.options), should_stop=stop, pool=pool)
-            if job.baseline is not None or options.base_directory is not None:
-                selected = replace(selected, pull_request=PullRequest(approvals, options.base_directory))
-            with use_stubs(job.stubs):
-                results += _approve(job.run(selected), job, selected)
+            results += job.run(replace(settings, should_stop=stop, pool=pool))
             if stop.signal_received:
                 break
-    results = add_expired_approvals(results, PullRequest(approvals, options.base_directory))
+    results = add_expired_approvals(results, pull_request)
     _write_reports(results, [], options)
     _print_results(results, options)
     return ExitCode.INTERRUPTED if stop.signal_received else EXIT_CODES[overall_verdict(results)]
-
-
-def _with_releases(settings: GateSettings, options: GateOptions) -> GateSettings:
-    return replace(settings, profiles=options.profiles or settings.profiles, other_profiles=options.other_profiles)
 
 
 def _print_results(results: Sequence[GateResult], options: GateOptions) -> None:
@@ -367,32 +336,12 @@ def _build_selection(options: GateOptions) -> CaseSelection:
     return CaseSelection(tuple(dict.fromkeys(names)), Shard() if options.shard is None else Shard.parse(options.shard))
 
 
-def _approve(results: Sequence[GateResult], job: GateJob, settings: GateSettings) -> Iterator[GateResult]:
-    """Yield ``results`` with the approvals applied. Only a pull request can be approved without a baseline."""
-    baseline = job.baseline
-    for result in results:
-        if settings.pull_request is None:
-            yield result
-            continue
-        compared = baseline.select_baseline(result.subject) if baseline is not None and result.baseline_name else None
-        approval = PullRequestApproval(result.subject, compared, settings)
-        yield approval.apply(_inherit_gaps(result, job, settings.pull_request))
-
-
-def _inherit_gaps(result: GateResult, job: GateJob, pull_request: PullRequest) -> GateResult:
-    # A procedure without runs was not compared with its base, so the base may lack it.
-    if job.baseline is not None:
-        with suppress(UnusableBaseline):
-            return inherit_gaps(result, job.baseline.select_baseline(result.subject), pull_request)
-    return result
-
-
 def _run_controller(command: str, events: Sequence[str], gate_options: GateOptions) -> int:
     """Implement ``--controller``: test a program that changes the membership autonomously."""
     gate_options.reject_options("--controller", "accept_stall", "as_is", "mutants", "node", "strict", "verb")
     gate_options.reject_depth("--controller")
     gate_options.reject_options("--controller", *_SELECTION_OPTIONS)
-    make_directory(gate_options.report, _REPORT_FILES)
+    make_directory(gate_options.report, REPORT_FILES)
     if reason := programs.unavailable_reason():
         raise BadInput(f"cannot run a controller on this machine: {reason}")
     from harness.cli.controller_gate import run_controller_gate
@@ -422,7 +371,7 @@ def _split_arguments(names: Sequence[str], *, needed: bool = True) -> tuple[tupl
     """Split the arguments into the procedures or scripts to test, and the files that describe the cluster."""
     files = tuple(name for name in names if _is_cluster_input(name, first=needed and name == names[0]))
     subjects = tuple(name for name in names if name not in files)
-    if not subjects and needed:
+    if files and not subjects and needed:
         raise BadInput(f"{files[0]} is a cluster file, not a runbook or plan", todo=f"ovnswap gate RUNBOOK {files[0]}")
     return subjects, files
 
@@ -467,9 +416,9 @@ def run_mutation_tests(
     chosen, scores = list[tuple[Subject, Subject | None, GateSettings]](), list[scoring.MutationScore]()
     for text in subjects:
         own = resolve(text) if resolve is not None else options
-        with use_stubs(load_stubs(own.stub, [text, own.base or ""])):
+        with use_stubs(load_stubs(own.stub, [text, own.against or ""])):
             for subject in _load_original(text, own):
-                chosen.append((subject, _load_mutants_baseline(subject, own), _with_releases(settings, own)))
+                chosen.append((subject, _load_mutants_baseline(subject, own), own.apply_releases(settings)))
     with stop_on_signals() as stop:
         for subject, baseline, selected in chosen:
             with use_stubs(subject.stubs):
@@ -499,11 +448,11 @@ def _load_original(text: str, options: GateOptions) -> list[Subject]:
 
 def _load_mutants_baseline(subject: Subject, options: GateOptions) -> Subject | None:
     """Return the procedure of ``--against`` with which to compare the mutants of ``subject``, if the option is set."""
-    if options.base is None:
+    if options.against is None:
         return None
     if subject.procedure == ProcedureName.SCRIPT:
         raise BadInput(f"--mutants does not support --against for the program {subject.file}", todo="remove --against")
-    return GateInput(load_subjects(options.base, replace(options, verb="all"))).select_baseline(subject)
+    return GateInput(load_subjects(options.against, replace(options, verb="all"))).select_baseline(subject)
 
 
 def _score_mutants(
@@ -568,23 +517,10 @@ def _format_results(
 def _write_reports(
     results: Sequence[GateResult], program_runs: Sequence[ControllerReport], options: GateOptions
 ) -> None:
-    """Write the report files, and append as much to the job summary as its size limit allows."""
-    program_lines, directory, job_summary = (
-        [line for program in program_runs for line in program.lines],
-        options.report,
-        options.job_summary,
+    program_lines = [line for program in program_runs for line in program.lines]
+    write_reports(
+        options,
+        format_report=partial(_format_results, results, program_runs),
+        format_summary=partial(format_job_summary, results, programs=program_lines),
+        build_page=partial(gate_page, results),
     )
-    try:
-        if directory is not None:
-            for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):
-                write_atomically(directory / name, _format_results(results, program_runs, form).rstrip("\n") + "\n")
-            write_atomically(directory / "summary.md", format_job_summary(results, programs=program_lines))
-            write_atomically(directory / "gate.html", render(gate_page(results)))
-            print_message(f"report written to {directory}")
-        if job_summary is not None:
-            existing_size = job_summary.stat().st_size if job_summary.exists() else 0
-            with job_summary.open("a", encoding="utf-8") as stream:
-                stream.write(format_job_summary(results, SUMMARY_LIMIT - existing_size, program_lines))
-    except OSError as error:
-        path = error.filename or directory or job_summary
-        raise BadInput(f"cannot write {path}: {error.strerror}", todo="choose another path") from None

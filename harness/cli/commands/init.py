@@ -26,7 +26,6 @@ _SOURCES = {
     **{f"scenarios/{name}": f"examples/scenarios/{name}" for name in EXAMPLE_SCENARIOS},
     _PYTEST_CONFIG: "examples/pytest.ini",
     WORKFLOW_PATH: "ci/github/gate.yaml",
-    "ci/gate.sh": "ci/gate.sh",
     ".gitignore": "examples/gitignore",
 }
 """Maps each file of a new project to the shipped file that it is a copy of."""
@@ -119,8 +118,6 @@ def _write_new_file(path: Path, content: bytes) -> None:
     try:
         with path.open("xb") as file:
             file.write(content)
-        if path.suffix == ".sh":
-            path.chmod(0o755)
     except FileExistsError:
         print_message(f"already exists, not changed: {path}")
     except OSError as error:

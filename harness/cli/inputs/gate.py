@@ -1,11 +1,10 @@
 """Load one argument of ``ovnswap gate`` with its baseline, decide how to test it, and run the gate on it.
 
-In a pull request from ci/gate.sh, the baseline has the name and the settings that it had in the base commit.
+With ``--base``, the baseline has the name and the settings that it had in the base commit.
 """
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections.abc import Sequence
@@ -22,11 +21,13 @@ from harness.cli.options.stubs import load_stubs
 from harness.cli.output import PROGRESS_INTERVAL, print_message, status_line
 from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.emulator.stubs import Stub, use_stubs
-from harness.errors import BadInput, ExitCode, OvnswapError, parsing_file
+from harness.errors import BadInput, parsing_file
 from harness.gate import engine, stage_runner
+from harness.gate.baselines.approvals import PullRequestApproval
 from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
 from harness.gate.baselines.compare import list_tested_sizes
-from harness.gate.changed_files import check_not_procedure_module, find_previous_name
+from harness.gate.baselines.inheritance import inherit_gaps
+from harness.gate.changed_files import check_not_procedure_module
 from harness.gate.cluster_matrix import DEFAULT_SPEC
 from harness.gate.exports import reject_unreadable_export
 from harness.gate.result import GateResult
@@ -54,9 +55,6 @@ from harness.runbooks.stated_nodes import SizeMismatch
 from harness.runbooks.unreached import UnreachedChanges
 from harness.util.files import TextFiles
 from harness.util.phrases import count_noun
-
-_BASE_PACKAGE = "gate_base"
-"""The name under which ci/gate.sh makes the base commit importable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,21 +315,35 @@ def _to_recovery_script(subject: Subject) -> Subject:
 
 @dataclass(frozen=True, slots=True)
 class GateJob:
-    """One argument of the gate with its own options. ``previous_name`` is set if the procedure was renamed."""
+    """One argument of the gate with its own options, and the version that it is compared with."""
 
     name: str
     gated: GateInput
     options: GateOptions
     stubs: tuple[Stub, ...]
     baseline: GateInput | None = None
-    previous_name: str | None = None
+
+    def with_base(self, name: str, old_options: GateOptions) -> GateJob:
+        """Return this job with the baseline ``name`` from the base commit, in which it had ``old_options``."""
+        return replace(self, baseline=_load_base(name, old_options, self))
 
     def run(self, settings: GateSettings) -> list[GateResult]:
-        try:
-            return self.gated.run_gate(settings, self.baseline)
-        except OvnswapError as error:
-            _skip_renamed_baseline(self.name, self.previous_name, error)
-        return self.gated.run_gate(settings)
+        settings = self.options.apply_releases(settings)
+        with use_stubs(self.stubs):
+            return [self._accept_known(result, settings) for result in self.gated.run_gate(settings, self.baseline)]
+
+    def _accept_known(self, result: GateResult, settings: GateSettings) -> GateResult:
+        """Return ``result`` with the gaps that a pull request inherits, and with its approval."""
+        if settings.pull_request is None:
+            return result
+        compared = None
+        if self.baseline is not None:
+            # A procedure without runs was not compared with its base, so the base may lack it.
+            with suppress(UnusableBaseline):
+                result = inherit_gaps(result, self.baseline.select_baseline(result.subject), settings.pull_request)
+            if result.baseline_name:
+                compared = self.baseline.select_baseline(result.subject)
+        return PullRequestApproval(result.subject, compared, settings).apply(result)
 
 
 def load_job(name: str, resolver: OptionResolver) -> GateJob:
@@ -340,37 +352,8 @@ def load_job(name: str, resolver: OptionResolver) -> GateJob:
     with use_stubs(stubs):
         gated = _load_input(name, options)
         gated.check_size(options.members)
-    job, base = GateJob(name, gated, options, stubs), options.base_directory
-    if base is None:
-        return job if options.base is None else replace(job, baseline=_load_baseline(options.base, options))
-    against, previous_name = options.base, None
-    if against is None:
-        previous_name = find_previous_name(name, base)
-        if previous_name is None:
-            return job
-        print_message(f"{name} was renamed from {previous_name}")
-        against = _locate_in_base(previous_name, base)
-    try:
-        old_options = resolver.resolve_in_base(name, base, previous_name or name)
-        baseline = _load_base(against, old_options, job)
-    except OvnswapError as error:
-        _skip_renamed_baseline(name, previous_name, error)
-        return job
-    return replace(job, baseline=baseline, previous_name=previous_name)
-
-
-def _skip_renamed_baseline(name: str, previous_name: str | None, error: OvnswapError) -> None:
-    """Report that ``name`` is gated alone, or else raise ``error``.
-
-    ci/gate.sh does the same by omitting ``--against``, but it has no option to omit for a renamed procedure.
-    """
-    if previous_name is None or error.exit_code != ExitCode.USAGE:
-        raise error
-    print_message(f"note: cannot compare {name} with {previous_name}, so it is gated alone: {error}")
-
-
-def _locate_in_base(name: str, base: Path) -> str:
-    return str(base / name) if os.path.isfile(base / name) else f"{_BASE_PACKAGE}.{name}"
+    baseline = None if options.against is None else _load_baseline(options.against, options)
+    return GateJob(name, gated, options, stubs, baseline)
 
 
 def _load_baseline(name: str, options: GateOptions) -> GateInput:

@@ -18,6 +18,7 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.baselines.read_files import hash_file
 from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
+from harness.gate.settings import GateSettings
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE, find_config, list_config_directories
 from harness.project.stated_cluster import StatedCluster, select_stated_cluster
@@ -30,7 +31,7 @@ from harness.util.files import display_name
 class GateOptions(OptionGroup):
     """The options of ``ovnswap gate``: what to test, on which clusters, and where to write the result."""
 
-    base: str | None
+    against: str | None
     node: str
     verb: str | None
     members: int | None
@@ -76,8 +77,8 @@ class GateOptions(OptionGroup):
     """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
     down: str | None = None
     """The member that is down from the start, according to the procedure's table."""
-    base_directory: Path | None = None
-    """A copy of the current directory from the base commit, which ci/gate.sh provides."""
+    base_reference: str | None = None
+    """The Git commit that ``--base`` names."""
 
     @property
     def program_lab(self) -> ClusterSpec:
@@ -103,6 +104,10 @@ class GateOptions(OptionGroup):
         """The timeout in seconds, or None if ``--time-budget`` is not set or is ``all``."""
         return None if self.time_budget is None or self.time_budget == "all" else parse_duration(self.time_budget)
 
+    def apply_releases(self, settings: GateSettings) -> GateSettings:
+        """Return ``settings`` with the releases of these options."""
+        return replace(settings, profiles=self.profiles or settings.profiles, other_profiles=self.other_profiles)
+
     def reject_depth(self, mode: str) -> None:
         """Raise :class:`BadInput` if a depth was selected, because the flag ``mode`` has its own list of cases."""
         if self.depth is not Depth.STANDARD:
@@ -115,14 +120,13 @@ class GateOptions(OptionGroup):
             raise BadInput(f"--{option.replace('_', '-')} has no effect with {mode}", todo=todo)
 
 
-def load_gate_config(options: GateOptions, *, announces: bool = True) -> GateConfig:
+def load_gate_config(options: GateOptions) -> GateConfig:
     """Return the configuration that ``--config`` names, or else the one in the repository, if any."""
     path = options.config or find_config(Path.cwd())
     if path is None:
         return GateConfig()
     config = load_config(path)
-    if announces:
-        print_message(f"using {config.locate(path.name)}")
+    print_message(f"using {config.locate(path.name)}")
     config.check_tables()
     return config
 

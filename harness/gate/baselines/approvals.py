@@ -22,6 +22,7 @@ from harness.gate.result import FAILED, GateResult
 from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.subject import Subject
 from harness.procedures.steps.base import identify_step
+from harness.runbooks.formats.source_file import read_file_start
 from harness.runbooks.lint import NOTE, LintFinding
 from harness.util.terminal_text import decode_lenient
 
@@ -35,6 +36,11 @@ _DIGEST_VERSION = 3
 @dataclass(frozen=True, slots=True)
 class ComparisonFinding(LintFinding):
     """A finding about a step that differs from the baseline."""
+
+
+def read_approvals() -> dict[str, str]:
+    """Return the approvals of the current directory, if it has any."""
+    return parse_approvals(read_file_start(APPROVALS_FILE)) if os.path.exists(APPROVALS_FILE) else {}
 
 
 def parse_approvals(content: bytes) -> dict[str, str]:

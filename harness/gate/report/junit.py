@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from xml.etree import ElementTree
 
+from harness.errors import OvnswapError
 from harness.gate.report.text import (
     format_accepted_failures,
     format_failure_headline,
@@ -23,11 +24,21 @@ _ILLEGAL_XML_CHARACTERS = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd]")
 """Characters that are replaced to keep the output valid XML 1.0."""
 
 
-def format_junit(results: Sequence[GateResult], programs: Mapping[str, str] = MappingProxyType({})) -> str:
-    """Return the JUnit XML report. ``programs`` maps each program that ran to its failure text, or "" if it passed."""
+def format_junit(
+    results: Sequence[GateResult],
+    programs: Mapping[str, str] = MappingProxyType({}),
+    *,
+    errors: Mapping[str, OvnswapError] = MappingProxyType({}),
+) -> str:
+    """Return the JUnit XML report. ``programs`` maps each program that ran to its failure text, or "" if it passed.
+
+    ``errors`` has the error for each file that could not be evaluated.
+    """
     root = ElementTree.Element("testsuites", name="ovnswap gate")
     for result in results:
         root.append(_build_suite(result))
+    for name, error in errors.items():
+        root.append(_build_error_suite(_sanitize_xml(name), _sanitize_xml(str(error))))
     for name, failure_text in programs.items():
         counts = {"tests": "1", "failures": str(int(bool(failure_text))), "errors": "0", "skipped": "0"}
         suite = ElementTree.SubElement(root, "testsuite", {"name": _sanitize_xml(name), **counts})
@@ -38,6 +49,13 @@ def format_junit(results: Sequence[GateResult], programs: Mapping[str, str] = Ma
             ).text = _sanitize_xml(failure_text)
     ElementTree.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ElementTree.tostring(root, encoding="unicode") + "\n"
+
+
+def _build_error_suite(name: str, message: str) -> ElementTree.Element:
+    suite = ElementTree.Element("testsuite", name=name, tests="1", failures="0", errors="1", skipped="0")
+    case = ElementTree.SubElement(suite, "testcase", classname=name, name="evaluate")
+    ElementTree.SubElement(case, "error", message=message)
+    return suite
 
 
 def _build_suite(result: GateResult) -> ElementTree.Element:

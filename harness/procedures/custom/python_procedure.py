@@ -189,12 +189,15 @@ def _prepend_import_path(directory: str) -> Iterator[None]:
     """Put ``directory`` first in ``sys.path`` for one import, and leave it last afterwards.
 
     The procedure can then still import its own modules lazily, but they cannot shadow ovnswap's dependencies.
+    The import writes no bytecode, so that the user's working tree stays unchanged.
     """
+    previous_setting, sys.dont_write_bytecode = sys.dont_write_bytecode, True
     sys.path.insert(0, directory)
     invalidate_caches()
     try:
         yield
     finally:
+        sys.dont_write_bytecode = previous_setting
         if directory in sys.path:
             sys.path.remove(directory)
         if directory not in sys.path:

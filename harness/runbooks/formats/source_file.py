@@ -240,21 +240,9 @@ def read_bytes(path: Path) -> bytes:
 def _find_repository(directory: Path) -> Path:
     """Return the root of the Git repository that contains ``directory``, or ``directory`` if there is none."""
     for parent in (directory, *directory.parents):
-        if os.path.exists(parent / ".git") or _is_extracted_commit(parent):
+        if os.path.exists(parent / ".git"):
             return parent
     return directory
-
-
-def _is_extracted_commit(directory: Path) -> bool:
-    """Return whether ``ci/gate.sh`` extracted the base commit to ``directory``.
-
-    Users keep released copies of that script. These create no .git, but leave the commit's Git index next to its files.
-    """
-    index = directory.parent / "index"
-    if directory.name != "base" or not os.path.isfile(index) or not os.access(index, os.R_OK):
-        return False
-    with index.open("rb") as file:
-        return file.read(4) == b"DIRC"  # The signature in gitformat-index(5).
 
 
 class FileReferences:

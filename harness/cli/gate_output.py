@@ -1,0 +1,41 @@
+"""Write the report files and the job summary of ``ovnswap gate``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from harness.cli.options.gate import GateOptions
+from harness.cli.output import print_message, write_atomically
+from harness.errors import BadInput
+from harness.gate.report.github import SUMMARY_LIMIT
+from harness.report.page import Page, render
+
+REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
+
+
+def write_reports(
+    options: GateOptions,
+    *,
+    format_report: Callable[[str], str],
+    format_summary: Callable[[int], str],
+    build_page: Callable[[], Page],
+) -> None:
+    """Write the report files, and append as much to the job summary as its size limit allows.
+
+    ``format_report`` receives an output format, and ``format_summary`` receives the maximum size in bytes.
+    """
+    directory, job_summary = options.report, options.job_summary
+    try:
+        if directory is not None:
+            for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):
+                write_atomically(directory / name, format_report(form).rstrip("\n") + "\n")
+            write_atomically(directory / "summary.md", format_summary(SUMMARY_LIMIT))
+            write_atomically(directory / "gate.html", render(build_page()))
+            print_message(f"report written to {directory}")
+        if job_summary is not None:
+            existing_size = job_summary.stat().st_size if job_summary.exists() else 0
+            with job_summary.open("a", encoding="utf-8") as stream:
+                stream.write(format_summary(SUMMARY_LIMIT - existing_size))
+    except OSError as error:
+        path = error.filename or directory or job_summary
+        raise BadInput(f"cannot write {path}: {error.strerror}", todo="choose another path") from None
