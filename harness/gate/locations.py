@@ -13,7 +13,10 @@ from dataclasses import dataclass, replace
 from harness.cluster import ClusterView
 from harness.cluster.runs.events import StepReference
 from harness.cluster.runs.recording import RecordedAttempt, RecordedStep, Recording
-from harness.gate.result import FailureMode
+from harness.gate.baselines.approvals import ComparisonFinding
+from harness.gate.baselines.source_edits import SourceEdits
+from harness.gate.baselines.step_changes import find_python_source
+from harness.gate.result import FailureMode, GateResult
 from harness.gate.subject import Subject
 from harness.invariants.base import RunNote
 from harness.procedures.plan import Plan
@@ -23,7 +26,7 @@ from harness.rehearsal.rebind import match_nodes
 from harness.rehearsal.statistics import normalize_reason
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.lint import LintFinding
-from harness.runbooks.lint.base import RULE_TEXTS
+from harness.runbooks.lint.base import RULE_TEXTS, SourceLine
 
 _NAME_OR_ADDRESS = re.compile(r"\w(?:[\w.-]*\w)?")
 
@@ -57,7 +60,48 @@ def describe_for_python(finding: LintFinding, steps: Sequence[Step]) -> LintFind
     step = steps[finding.line - 1] if 0 < finding.line <= len(steps) else None
     if step is None or step.origin is None:
         return replace(finding, fix=fix)
-    return replace(finding, seen=f"{finding.seen} ({type(step).__name__} at {step.origin})", fix=fix)
+    return replace(
+        finding,
+        seen=f"{finding.seen} ({type(step).__name__} at {step.origin})",
+        fix=fix,
+        source=find_python_source(step),
+    )
+
+
+def point_to_edits(result: GateResult, baseline: Subject) -> GateResult:
+    """Return ``result`` with its failures and its differences from ``baseline`` located at the edits that caused them.
+
+    A run fails at a command that is often correct, such as the kick after a deleted wait. The reviewer needs the edit.
+    """
+    subject, edits = result.subject, SourceEdits(result.subject, baseline)
+    findings = tuple(
+        _point_finding_to_edit(finding, subject, edits) if isinstance(finding, ComparisonFinding) else finding
+        for finding in result.findings
+    )
+    result = replace(result, findings=findings)
+    if baseline.cluster_change is not None or (first_edit := edits.find_related_edit(None)) is None:
+        return result  # The settings are the likely cause of a failure.
+    differences = (_get_source(error, subject) for error in result.errors if isinstance(error, ComparisonFinding))
+    difference = next(filter(None, differences), None)
+
+    def point_to_edit(failure: FailureMode) -> FailureMode:
+        source = SourceLine(failure.file or subject.file, failure.line) if failure.line else None
+        edit = edits.find_edit(source) or difference or edits.find_related_edit(source) or first_edit
+        return replace(failure, file="" if edit.file == subject.file else edit.file, line=edit.line)
+
+    return replace(result, failures=tuple(map(point_to_edit, result.failures)), edit=difference or first_edit)
+
+
+def _point_finding_to_edit(finding: LintFinding, subject: Subject, edits: SourceEdits) -> LintFinding:
+    source = _get_source(finding, subject)
+    edit = edits.find_edit(source, finding.baseline_source) or edits.find_related_edit(source, finding.baseline_source)
+    if edit is None:
+        return finding
+    return replace(finding, file=edit.file, line=edit.line) if subject.file else replace(finding, source=edit)
+
+
+def _get_source(finding: LintFinding, subject: Subject) -> SourceLine | None:
+    return SourceLine(finding.file, finding.line) if subject.file else finding.source
 
 
 def first_failed_step(recording: Recording) -> RecordedStep | None:

@@ -25,6 +25,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import SkippedHandovers, describe_failure, failure_key
 from harness.rehearsal.verdict import Verdict
 from harness.runbooks.lint import LintFinding
+from harness.runbooks.lint.base import SourceLine
 from harness.util.phrases import count_noun
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "nothing"
@@ -179,6 +180,8 @@ class GateResult:
     """The metrics in which this procedure is worse than the baseline procedure that it was compared with."""
     strict: bool = False
     baseline_name: str = ""
+    edit: SourceLine | None = None
+    """The changed line at which a regression is reported, or None if no line differs from the baseline."""
     baseline_metrics: GateMetrics | None = None
     not_run_reason: str = ""
     """The reason why the file was neither interpreted nor run, or "" if it was."""

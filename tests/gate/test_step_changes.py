@@ -188,7 +188,7 @@ def test_missing_backup_is_warning_without_baseline(edit: Edit, missing: list[st
     assert all(finding.level == WARNING for finding in findings)
 
 
-def test_scale_is_reported_as_late_newcomer_only_if_it_scales_up() -> None:
+def test_scale_is_attributed_to_new_node_only_if_it_scales_up() -> None:
     (guarded,) = built_in_subjects("guarded:replace")
     variant = next(variant for variant in guarded.select_clusters() if variant.members == 3)
     plan = guarded.plan(variant)[0]

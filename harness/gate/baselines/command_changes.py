@@ -35,6 +35,7 @@ from harness.runbooks.execution.observed_changes import ExecutedCommand
 from harness.runbooks.execution.plan_executor import PLAN_CLIENT
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.lint import ERROR
+from harness.runbooks.lint.base import SourceLine
 from harness.runbooks.unreached import Effect, find_effects
 from harness.shell.cmdline.effects import is_irrelevant_command
 from harness.shell.cmdline.normalize import normalize_command, strip_wrappers
@@ -443,7 +444,10 @@ def compare_commands(old_run: ScriptRun, new_run: ScriptRun, old_path: Path, new
     for loss in losses:
         source = new[min(loss.position, len(new) - 1)].command.source if new else RecordedRequest(0.0, "", "")
         seen = f"{loss.problem} ({describe_old(loss.step)})"
-        findings.setdefault(seen, _build_finding(loss.step, source.file or str(new_path), source.line or 1, seen))
+        finding = _build_finding(loss.step, source.file or str(new_path), source.line or 1, seen)
+        lost_at = loss.step.command.source
+        baseline_source = SourceLine(lost_at.file or str(old_path), lost_at.line)
+        findings.setdefault(seen, replace(finding, baseline_source=baseline_source))
     following = [*added, *(step for loss in losses for step in _find_next_change(new, loss.position))]
     numbers = {request.number for step in following for request in step.command.requests if request.number}
     return StepChanges(tuple(dict.fromkeys(lines)), tuple(findings.values()), tuple(sorted(numbers)))

@@ -12,6 +12,7 @@ which may not be true of a baseline. The guarded plan for the same operation the
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
@@ -27,7 +28,7 @@ from harness.procedures.request import build_plan, build_reference_plan
 from harness.procedures.steps import Backup, RestartRollout, RolloutStatus, SetEnv, Step
 from harness.rehearsal.lab_setup import open_lab
 from harness.runbooks.lint import ERROR, NOTE, LintFinding, lint
-from harness.runbooks.lint.base import MEMBERSHIP_VERBS, LintContext
+from harness.runbooks.lint.base import MEMBERSHIP_VERBS, LintContext, SourceLine
 from harness.runbooks.lint.plan_rules import PLAN_RULES
 from harness.runbooks.lint.rules import NO_BACKUP
 from harness.runbooks.lint.step_edits import (
@@ -95,7 +96,8 @@ def _compare_runbooks(context: LintContext, baseline: Runbook, reference_steps: 
         return StepChanges()
     resolves_finding = bool(_count_problems(baseline, context) - _count_problems(context.book, context))
     comparison = _Comparison(steps, original, reference, resolves_finding)
-    findings = [_build_finding(edit, context) for edit in edits if edit.has_effect and comparison.is_reported(edit)]
+    reported = [edit for edit in edits if edit.has_effect and comparison.is_reported(edit)]
+    findings = [_build_finding(edit, context, baseline) for edit in reported]
     numbers = {min(edit.index + 1, len(steps)) for edit in edits if steps}
     lines = tuple(_format_edit(edit, names_class=_has_namesake(edit, edits)) for edit in edits)
     return StepChanges(lines, tuple(findings), tuple(sorted(numbers)))
@@ -161,7 +163,7 @@ class _Comparison:
         return positions[occurrence] if occurrence < len(positions) else None
 
 
-def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
+def _build_finding(edit: StepEdit, context: LintContext, baseline: Runbook) -> LintFinding:
     rule_id = select_rule(edit, context)
     rule = RULES_BY_ID.get(rule_id, RULES_BY_ID[FALLBACK_RULE])
     written = context.book.steps
@@ -169,7 +171,18 @@ def _build_finding(edit: StepEdit, context: LintContext) -> LintFinding:
     finding = rule.finding(context.book.name, line, edit.describe("the baseline"))
     # A missing backup is only a warning in general. No run can detect that a change has lost one, so it is an error.
     level = ERROR if isinstance(edit.step, Backup) else finding.level
+    if written:
+        finding = replace(finding, source=find_python_source(written[min(edit.index, len(written) - 1)].step))
+    if edit.original_index is not None:
+        original = baseline.steps[edit.original_index]
+        source = find_python_source(original.step) or SourceLine(baseline.name, original.line)
+        finding = replace(finding, baseline_source=source)
     return ComparisonFinding(**asdict(replace(finding, level=level, fix=COMPARISON_FIX)))
+
+
+def find_python_source(step: Step) -> SourceLine | None:
+    """Return the line of the user's Python code that created ``step``, or None."""
+    return SourceLine(os.path.relpath(step.origin.file), step.origin.line) if step.origin is not None else None
 
 
 def _has_namesake(edit: StepEdit, edits: Sequence[StepEdit]) -> bool:

@@ -89,7 +89,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             )
         if result.regressions and not result.failures:
             title = f"worse than {result.baseline_name}"
-            yield _annotation("error", result, result.subject.line, title, "\n".join(result.regressions))
+            file, line = result.edit or ("", result.subject.line)
+            yield _annotation("error", result, line, title, "\n".join(result.regressions), file)
         for label, (worst, *_) in list_accepted_failures(result):
             message = (
                 f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
@@ -123,7 +124,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
 def _finding_annotation(result: GateResult, finding: LintFinding) -> str:
     level = "error" if finding in result.errors else "warning" if finding.level in (ERROR, WARNING) else "notice"
     message = f"{finding.seen} ({finding.why}) -> {finding.fix} (see {finding.fact})"
-    return _annotation(level, result, finding.line, finding.rule, message, finding.file if result.subject.file else "")
+    file, line = (finding.file, finding.line) if result.subject.file else finding.source or ("", 0)
+    return _annotation(level, result, line, finding.rule, message, file)
 
 
 def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) -> str:

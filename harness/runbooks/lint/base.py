@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import Any, NamedTuple, TypeVar
 
 from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.procedure_names import PlanVerb
@@ -24,6 +24,13 @@ _WRITE_COMMAND_PATTERN = re.compile(
 """Commands that may modify any object."""
 
 
+class SourceLine(NamedTuple):
+    """A line of one of the user's files."""
+
+    file: str
+    line: int
+
+
 @dataclass(frozen=True, slots=True)
 class LintFinding:
     """A violation of a lint rule.
@@ -35,6 +42,8 @@ class LintFinding:
         fact: The URL of a public reference, or the command that explains the rule.
         fix: The suggested correction.
         is_omission: Whether the problem is an :class:`Omission`.
+        source: The line of code in a Python procedure, whose ``line`` is the number of a step.
+        baseline_source: The baseline's line, if the finding reports a difference from that line.
     """
 
     rule: str
@@ -46,6 +55,8 @@ class LintFinding:
     fact: str
     fix: str
     is_omission: bool = False
+    source: SourceLine | None = field(default=None, compare=False)
+    baseline_source: SourceLine | None = field(default=None, compare=False)
 
     def as_dict(self) -> dict[str, Any]:
         """Return the form for JSON output."""
