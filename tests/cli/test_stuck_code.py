@@ -5,15 +5,18 @@ from __future__ import annotations
 import signal
 import sys
 from collections.abc import Iterator
+from math import inf
 from pathlib import Path
 
 import pytest
 
 from harness.emulator.sandbox import bubblewrap
 from harness.errors import ExitCode
+from harness.gate.settings import GateSettings
 from harness.runbooks.execution import sandbox_lab
 from harness.util import timeout
 from tests.support.cli import ovnswap
+from tests.support.messages import mentions
 
 pytestmark = pytest.mark.slow
 
@@ -96,3 +99,26 @@ def test_timeout_ends_process_of_stuck_program(monkeypatch: pytest.MonkeyPatch, 
     assert "spin.py was still running" in result.stderr
     assert sandboxes
     assert all(sandbox.process.poll() is not None for sandbox in sandboxes)
+
+
+def test_gate_keeps_failure_of_other_procedure_if_function_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(timeout, "STUCK_SECONDS", 1.0)
+    monkeypatch.setattr(GateSettings, "is_expired", lambda _self: False)  # Let the first procedure finish its runs.
+    Path("waiting.py").write_text(BLOCKED_FUNCTION)
+    options = ("--members", "3", "--runs", "1", "--replays", "0", *EXPIRED)
+    for others, code in (((), ExitCode.INCONCLUSIVE), (("documented:remove",), ExitCode.FAILED)):
+        result = ovnswap("gate", *others, "waiting:remove", *options)
+        assert result.exit_code == code, result.output
+        assert mentions(result.stdout, "waiting.py:5")
+
+
+def test_gate_reports_failure_of_program_whose_later_runs_outlast_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    def run_late(*_arguments: object) -> str:
+        if timeout.find_stuck_time() < inf:
+            raise timeout.Stuck("stop.sh was still running")
+        return ""
+
+    monkeypatch.setattr("harness.gate.engine.explain_ovs_bug", run_late)
+    Path("stop.sh").write_text("#!/bin/bash\nkubectl -n kube-system scale deployment ovn-central --replicas=1\n")
+    result = ovnswap("gate", "stop.sh", "--as-is", "--runs", "1", "--jobs", "1", "--time-budget", "1h")
+    assert result.exit_code == ExitCode.FAILED, result.output

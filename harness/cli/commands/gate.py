@@ -18,7 +18,7 @@ from harness.cli.inputs import programs
 from harness.cli.inputs.files import is_existing_input
 from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
 from harness.cli.inputs.programs import read_file
-from harness.cli.options.budget import depth_option
+from harness.cli.options.budget import depth_option, start_timeout
 from harness.cli.options.common import (
     DIRECTORY,
     FILE,
@@ -142,6 +142,7 @@ _SELECTION_OPTIONS = ("faults", "shard", "dask")
 @click.option(
     "--time-budget",
     metavar="DURATION",
+    callback=start_timeout,
     help="Timeout for the whole command, such as 30m. It does not select cases. Default: none.",
 )
 @click.option(

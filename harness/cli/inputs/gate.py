@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
+from math import inf
 from pathlib import Path
 
 from harness.cli.inputs import programs
@@ -46,6 +47,7 @@ from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import is_python_procedure, load
 from harness.project.find import CONFIG_FILE
+from harness.rehearsal.single_run import RunSummary
 from harness.report.rehearsal.brief import format_first_failure
 from harness.runbooks import reader
 from harness.runbooks.formats.exported_plans import is_export
@@ -55,6 +57,7 @@ from harness.runbooks.stated_nodes import SizeMismatch
 from harness.runbooks.unreached import UnreachedChanges
 from harness.util.files import TextFiles
 from harness.util.phrases import count_noun
+from harness.util.timeout import Stuck, use_deadline
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,9 +276,25 @@ def _find_subjects(text: str, options: GateOptions) -> list[Subject]:
 
 
 def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | None = None) -> GateResult:
-    baseline = against.select_baseline(subject) if against is not None else None
+    """Gate one procedure. If it is stuck after the timeout, it is inconclusive, and the others keep their verdicts."""
+    baseline, started_at = against.select_baseline(subject) if against is not None else None, settings.clock()
+    with ExitStack() as stack:
+
+        def announce_failure(number: int, run: RunSummary) -> None:
+            print_message(format_first_failure(number, run))
+            if not subject.is_plan:
+                # A slow run after the timeout must not discard this failure. The sandbox limits each run anyway.
+                stack.enter_context(use_deadline(inf))
+
+        try:
+            return _run_with_progress(subject, replace(settings, on_first_failure=announce_failure), baseline)
+        except Stuck as stuck:
+            no_runs = stage_runner.StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+            return replace(no_runs, has_missing_runs=True, incomplete_reason=f"the time budget ran out, and {stuck}")
+
+
+def _run_with_progress(subject: Subject, settings: GateSettings, baseline: Subject | None) -> GateResult:
     last_report = started = time.monotonic()
-    settings = replace(settings, on_first_failure=lambda number, run: print_message(format_first_failure(number, run)))
     with status_line(f"gating {subject.label}") as show:
 
         def report_progress(stage: str, runs: int, failed: int) -> None:

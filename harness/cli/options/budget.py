@@ -1,7 +1,4 @@
-"""The options ``--time-budget``, which limits the time for testing, and ``--at-least``, the coverage to require.
-
-If the time runs out, the exit code is 7, unless the coverage that ``--at-least`` requires was reached.
-"""
+"""The options ``--depth``, which selects a fixed list of cases, and ``--time-budget``, which is only a timeout."""
 
 from __future__ import annotations
 
@@ -11,9 +8,8 @@ import click
 
 from harness.cli.interrupts import START_TIME_KEY
 from harness.cli.options.common import Decorator
-from harness.errors import BadInput, ExitCode
+from harness.errors import BadInput
 from harness.rehearsal.depth import Depth
-from harness.rehearsal.receipt import ALL, COVERAGE_LEVELS, FIRST_ROUND
 from harness.util.durations import parse_seconds
 from harness.util.timeout import use_deadline
 
@@ -33,29 +29,6 @@ def depth_option(default: Depth, help_text: str = _DEPTH_HELP) -> Decorator:
         callback=lambda _context, _parameter, name: Depth(name),
         help=help_text,
     )
-
-
-at_least_option = click.option(
-    "--at-least",
-    type=click.Choice((FIRST_ROUND, ALL)),
-    help="Exit with code 7 if coverage is below this level (1 with --check). "
-    "first-round means each fault type at each step, and accepts a time budget that runs out after that.",
-)
-
-
-def apply_min_coverage(
-    code: ExitCode, coverage: str, min_coverage: str | None, *, is_cut_short: bool = False
-) -> ExitCode:
-    """Return the exit code ``code``, but change OK to INCONCLUSIVE if too few faults were tested.
-
-    ``coverage`` is the coverage level that was reached, and ``min_coverage`` is the level that ``--at-least`` requires.
-    Without that option, a sample is enough only if the user selected it. ``is_cut_short`` means that less was tested.
-    """
-    if min_coverage is None:
-        is_insufficient = is_cut_short
-    else:
-        is_insufficient = COVERAGE_LEVELS.index(coverage) < COVERAGE_LEVELS.index(min_coverage)
-    return ExitCode.INCONCLUSIVE if is_insufficient and code is ExitCode.OK else code
 
 
 def start_timeout(context: click.Context, _parameter: click.Parameter, text: str | None) -> str | None:
