@@ -181,9 +181,11 @@ class RunbookNames:
         shortest = replace(run, problems=problems, story=events)
         if run.explanation is not None:
             shortest = replace(shortest, explanation=run.explanation.map_text(self.rename_in_text))
+        base = failure.base_failure
         return replace(
             failure,
             shortest_run=shortest,
+            base_failure=base and replace(base, problem=self.rename_in_text(base.problem)),
             simulated_recording=recording and self._rename_in_recording(recording),
             lab_nodes=self.note,
         )

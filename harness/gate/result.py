@@ -20,6 +20,7 @@ from harness.gate.lint_findings import demote_guesses, select_errors
 from harness.gate.releases import OtherReleaseRun
 from harness.gate.settings import ALL_CASES, CaseSelection
 from harness.gate.subject import Subject
+from harness.rehearsal.case import Case
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import SkippedHandovers, describe_failure, failure_key
@@ -43,6 +44,14 @@ VERDICTS_BY_EXIT_CODE = {
     ExitCode.INTERRUPTED: "interrupted",
 }
 """The verdict for each exit code, in order of increasing precedence."""
+
+
+@dataclass(frozen=True, slots=True)
+class BaseFailure:
+    """The case in which the base fails, and its counterpart of the procedure's worst problem."""
+
+    case: Case
+    problem: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +99,8 @@ class FailureMode:
     """A description of the known OVS bug that causes the shortest run to fail, or ""."""
     base_difference: str = ""
     """The reason why a pull request does not inherit the shortest run from its base, or ""."""
+    base_failure: BaseFailure | None = None
+    """The base's own failure, if the shortest run is inherited."""
     max_seconds_without_quorum: float = 0.0
     """The longest time without quorum of any run in the group."""
 

@@ -184,5 +184,5 @@ def remove(view, name):
     process = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert process.returncode == ExitCode.FAILED, process.stderr
     (subject,) = json.loads(process.stdout)["subjects"]
-    assert subject["against"]["worse"], "the base must use its own rules.py"
+    assert subject["stories"][0]["baseDifference"] == "the base passes this case", "the base must use its own rules.py"
     assert read_tree(repository) == before

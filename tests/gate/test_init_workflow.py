@@ -94,7 +94,8 @@ def test_workflow_fails_only_harmful_change(kind: str, subdirectory: str, is_har
     assert process.returncode == int(is_harmful), process.stdout + process.stderr
     (result,) = repository.read_results()
     assert result["kubeOvnReleases"] == ["v1.15.24"]
-    assert bool(result["against"]["worse"]) == is_harmful, "the baseline must get its files from the base commit"
+    is_worse = bool(result["against"]["worse"]) or any(failure["baseDifference"] for failure in result["stories"])
+    assert is_worse == is_harmful, "the baseline must get its files from the base commit"
     if is_harmful and kind != "python":  # The failure of a Python procedure has no line.
         assert f"::error file={os.path.normpath(f'{subdirectory}/runbooks')}/" in process.stdout
 

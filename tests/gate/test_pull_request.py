@@ -16,10 +16,11 @@ from harness.gate.baselines.case_mapping import map_faults
 from harness.gate.baselines.compare import explain_new_failure
 from harness.gate.baselines.inheritance import OTHER_SEEDS, BaseRuns, inherit_gaps
 from harness.gate.report.github import format_annotations, format_job_summary
+from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_gate_report
-from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
+from harness.gate.report.text import describe_base_failure, format_gate_report
+from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, BaseFailure
 from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.stage_runner import StageRunner
 from harness.gate.stages import StageCase, build_stages
@@ -155,6 +156,32 @@ def test_every_format_shows_inherited_failure_with_replay(simulate):
     ):
         assert "inherited" in report
         assert "ovnswap rehearse" in report
+        assert "fails in the same case" in report
+
+
+def test_inherited_failure_shows_schedule_and_problem_of_base():
+    def fail_with(seed, *violations):
+        return lambda case: violate(case=case, problems=violations) if case.seed == seed else succeed(case)
+
+    seed, other, same = OTHER_SEEDS[2], Violation("P5", "another bug"), Violation("P2", "nb lost quorum in the base")
+    result = gate(fail_with(3, Violation("P2", "sb lost quorum")), fail_with(seed, other, same))
+    assert f"  base: fails with --seed {seed} instead: nb lost quorum in the base (P2)" in format_gate_report([result])
+    (inherited,) = gate_data([result])["subjects"][0]["pullRequest"]["inherited"]
+    assert (inherited["baseFailure"]["seed"], inherited["baseFailure"]["problem"]) == (seed, str(same))
+
+
+def test_base_failure_names_only_fault_and_release_that_differ():
+    (failure,) = gate(lose_quorum, lose_quorum).inherited_failures
+    case = failure.shortest_run.case
+    spec = replace(case.spec, versions=replace(case.spec.versions, kube_ovn="v1.14.9"))
+    own = replace(case, spec=spec, planned_faults=(PlannedFault.parse("7:after:crash@a"),))
+    text = describe_base_failure(replace(failure, base_failure=BaseFailure(own, "no leader")))
+    assert text == "fails with --kube-ovn v1.14.9 --at 7:after:crash@a instead: no leader"
+
+
+def test_new_failure_has_no_base_failure():
+    (failure,) = gate(lose_quorum).failures
+    assert not describe_base_failure(failure)
 
 
 @pytest.mark.parametrize(

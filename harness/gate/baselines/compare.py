@@ -114,6 +114,13 @@ def find_new_problem(run: RunSummary, base: RunSummary) -> Reason | None:
     return None
 
 
+def find_same_problem(run: RunSummary, base: RunSummary) -> Reason | None:
+    """Return the problem of ``base`` that corresponds to the worst problem of ``run``, if there is one."""
+    worst = [_identify_problem(problem, run) for problem in run.problems[:1]]
+    problems = (*base.problems, *base.leftovers)
+    return next((problem for problem in problems if _identify_problem(problem, base) in worst), None)
+
+
 def _list_differences(run: RunSummary, base: RunSummary) -> Iterator[str]:
     if problem := find_new_problem(run, base):
         yield f"this problem is new: {problem}"

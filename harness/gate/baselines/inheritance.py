@@ -17,12 +17,13 @@ from harness.gate.baselines.compare import (
     Regression,
     explain_new_failure,
     find_new_problem,
+    find_same_problem,
     has_finished,
     list_regressions,
 )
 from harness.gate.baselines.read_files import find_shared_change, has_same_code
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.result import GateResult, compute_metrics, is_failed_run
+from harness.gate.result import BaseFailure, GateResult, compute_metrics, is_failed_run
 from harness.gate.settings import GateSettings, PullRequest
 from harness.gate.subject import Subject
 from harness.invariants import CATALOGUE
@@ -57,30 +58,36 @@ class BaseRuns:
         self.baseline = baseline
         self._subject, self._run, self._settings = subject, run, settings
         self._results: dict[Case, list[RunSummary]] = {}
+        self._failures: dict[Case, BaseFailure] = {}
+        """The base's own failure for each case whose failure is inherited."""
 
     def add_comparison(self, result: GateResult, runs: Sequence[_Run]) -> None:
-        """Run the base on the ``calm`` cases of ``runs``, and record its metrics and the regressions."""
-        calm = [run for run in runs if run[0] == "calm"]
-        self._run_missing([run.case for _, _, run in calm], self._settings.jobs, self._settings.should_stop)
+        """Run the base on the ``calm`` cases of ``runs``, and record the comparison in ``result``."""
+        fault_free = [run for run in runs if run[0] == "calm"]
+        self._run_missing([run.case for _, _, run in fault_free], self._settings.jobs, self._settings.should_stop)
         base_runs = [
             (stage, variant, base)
-            for stage, variant, run in calm
+            for stage, variant, run in fault_free
             for base in self._results.get(run.case, ())
             if base.verdict is not Verdict.VOID
         ]
-        result.regressions, result.compared_runs = tuple(self._describe_regressions(calm)), len(base_runs)
+        result.regressions, result.compared_runs = tuple(self._describe_regressions(fault_free)), len(base_runs)
         result.baseline_name, result.baseline_metrics = self.baseline.label, compute_metrics(base_runs)
+        result.inherited_failures = tuple(
+            replace(failure, base_failure=self._failures[failure.shortest_run.case])
+            for failure in result.inherited_failures
+        )
 
-    def _describe_regressions(self, calm: Sequence[_Run]) -> Iterator[str]:
+    def _describe_regressions(self, fault_free: Sequence[_Run]) -> Iterator[str]:
         """Describe the largest regression of each metric in the runs that passed. A failed run is reported anyway."""
         passed: dict[ClusterVariant, dict[Case, RunSummary]] = {}
-        for _, variant, run in calm:
+        for _, variant, run in fault_free:
             for base in self._results.get(run.case, ()):
                 # A run that failed may have ended early, so its durations are not a standard to meet.
                 if not is_failed_run(base, variant) and base.verdict is not Verdict.VOID:
                     passed.setdefault(variant, {})[run.case] = base
         by_metric: dict[str, list[tuple[Regression, ClusterVariant]]] = {}
-        for _, variant, run in calm:
+        for _, variant, run in fault_free:
             if run.case in passed.get(variant, ()) and not is_failed_run(run, variant):
                 # An edit shifts the elections, so the base's runs with another pace or schedule count too.
                 for regression in list_regressions(run, list(passed[variant].values())):
@@ -149,10 +156,15 @@ class BaseRuns:
 
     def _explain(self, run: RunSummary, case: Case) -> str:
         """Return how ``run`` is worse than the base's runs of ``case``, or "" if one of them fails as badly."""
-        reasons = [explain_new_failure(run, base) for base in self._results.get(case, ())]
-        if not reasons:
-            return "the base cannot run this case, or its run is exempt"
-        return reasons[0] if all(reasons) else ""
+        reasons = []
+        for base in self._results.get(case, ()):
+            if reason := explain_new_failure(run, base):
+                reasons.append(reason)
+            else:
+                problem = find_same_problem(run, base) or base.verdict.value
+                self._failures[run.case] = BaseFailure(base.case, str(problem))
+                return ""
+        return reasons[0] if reasons else "the base cannot run this case, or its run is exempt"
 
     def _find_obstacle(self, all_runs: Sequence[RunSummary]) -> str:
         """Return why a failure of the base would not show that the change is harmless, or ""."""

@@ -18,6 +18,7 @@ from harness.gate.exposure import format_exposures
 from harness.gate.report.text import (
     MAX_SHOWN_FAILURES,
     conclusion_lines,
+    describe_base_failure,
     describe_exempt_runs,
     describe_problem,
     format_accepted_failures,
@@ -95,6 +96,8 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             message = (
                 f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
             )
+            if base := describe_base_failure(worst):
+                message += f"\nbase: {base}"
             yield _annotation(
                 "warning", result, worst.line, f"{label} failure", message[:MAX_MESSAGE_LENGTH], worst.file
             )
@@ -305,6 +308,8 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
         yield _format_item("Target", f"{run.case.request.node}; the gate substitutes the lab's nodes for the file's")
     if failure.base_difference:
         yield _format_item("Why it is not inherited", failure.base_difference)
+    if base := describe_base_failure(failure):
+        yield _format_item("Base", base)
     yield _format_item("Fix", fix or _UNKNOWN_FIX)
     yield _format_item("Replay", failure.lab_nodes)
     yield from _format_code([format_replay_command(result, run.case)], "sh")

@@ -13,7 +13,7 @@ from harness.gate.exposure import serialize_exposures
 from harness.gate.releases import find_untested_branches
 from harness.gate.report.text import build_replay_arguments, format_replay_command
 from harness.gate.report.verdict import list_run_warnings
-from harness.gate.result import FailureMode, GateMetrics, GateResult
+from harness.gate.result import BaseFailure, FailureMode, GateMetrics, GateResult
 from harness.procedures.plan import API_VERSION
 from harness.report.rehearsal.json_data import summary_data
 from harness.report.rehearsal.lab import serialize_uncopied
@@ -156,6 +156,7 @@ def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
         "line": failure.line or None,
         "ovsBug": failure.ovs_bug or None,
         "baseDifference": failure.base_difference or None,
+        "baseFailure": _base_failure_data(failure.base_failure) if failure.base_failure else None,
         "excuse": failure.exemption_reason or None,
         **summary_data(failure.shortest_run, build_replay_arguments(result, failure.shortest_run.case)),
         "onRealServers": summary_data(
@@ -164,6 +165,16 @@ def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
         if failure.real_server_run is not None
         else failure.replay_skip_reason or None,
         "confirmedOnRealServers": failure.is_confirmed,
+    }
+
+
+def _base_failure_data(failure: BaseFailure) -> dict[str, Any]:
+    case = failure.case
+    return {
+        "problem": failure.problem,
+        "faults": [str(fault) for fault in case.planned_faults],
+        "seed": case.seed,
+        **_versions_data(case.spec.versions),
     }
 
 

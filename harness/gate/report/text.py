@@ -121,11 +121,33 @@ def format_accepted_failures(result: GateResult, limit: int = MAX_SHOWN_FAILURES
         for failure in failures[:limit]:
             yield f"  {locate_failure(result, failure)}: {describe_problem(result, failure)}"
             yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
+            if base := describe_base_failure(failure):
+                yield f"  base: {base}"
         if hidden := failures[limit:]:
             yield f"  more: use -o json to list {count_noun(len(hidden), 'more failure mode')}"
     for heading, gaps in list_accepted_gaps(result):
         yield f"WARNING: {heading}"
         yield from (f"  {clean(gap.description)}" for gap in gaps)
+
+
+def describe_base_failure(failure: FailureMode) -> str:
+    """Describe the base's own failing case and problem, or return "" if ``failure`` is not inherited.
+
+    The case is given by the options in which its replay command differs from that of ``failure``.
+    """
+    if failure.base_failure is None:
+        return ""
+    case, base = failure.shortest_run.case, failure.base_failure.case
+    releases = case.spec.versions.options()
+    options = [f"{name} {value}" for name, value in base.spec.versions.options().items() if value != releases[name]]
+    if base.seed != case.seed:
+        has_schedule = base.depth or base.edits or base.turns
+        options.append(f"--replay-schedule {base.source}" if has_schedule else f"--seed {base.seed}")
+    if base.planned_faults != case.planned_faults:
+        for fault in base.planned_faults:
+            options.append(f"--at {fault} (delayed by {fault.delay:.0f} s)" if fault.delay else f"--at {fault}")
+    condition = f"with {' '.join(options)} instead" if options else "in the same case"
+    return clean(f"fails {condition}: {format_violation(failure.base_failure.problem)}")
 
 
 def locate_failure(result: GateResult, failure: FailureMode) -> str:
