@@ -57,6 +57,8 @@ class ChangeLog:
         """The simulated time until which ``ovnswap apply stop`` has reserved the lock, by node."""
         self.history: list[RecordedRequest] | None = None
         """All commands, sleeps and requests in order, or None if they are not recorded. Only requests have ``what``."""
+        self.stub_calls: list[RecordedRequest] = []
+        """The calls of stubs, if ``history`` is recorded. ``what`` is the name of the stub."""
 
     def check_connection(self) -> None:
         """Raise :class:`Refusal` if an injected fault makes the current call fail."""
@@ -93,6 +95,12 @@ class ChangeLog:
         """Record a sleep of the script. ``call_stack`` has the same format as for :meth:`record_command`."""
         if seconds:  # Ansible appends `sleep 0` to each command.
             self._add_to_history("", self._locate(f"sleep {seconds:g}", call_stack))
+
+    def record_stub_call(self, argv: Sequence[str], call_stack: Sequence[str], *, is_remote: bool = False) -> None:
+        """Record a call of the stub ``argv[0]``. A remote call is recorded as its ssh or exec command."""
+        if self.history is not None:
+            call = self.call if is_remote else self._locate(shlex.join(argv), call_stack)
+            self.stub_calls.append(RecordedRequest(self.cluster.now(), argv[0], "", 0, *call))
 
     def record_query(self, description: str) -> None:
         """Record a read request to the API server. It is only added to ``history``."""

@@ -64,9 +64,11 @@ def _raise_unsupported(request: UnsupportedRequest) -> None:
     raise Unknown(str(request))
 
 
-def _format_call_stack(call: ProgramCall) -> list[str]:
+def _format_call_stack(call: ProgramCall, omitted_file: str = "") -> list[str]:
     """Return the line numbers of the call stack, innermost first, followed by their file names."""
     frames = dict.fromkeys(frame[:2] for frame in call.shell.frames if frame.line and frame.node.type == "command")
+    if omitted_file:
+        frames = {frame: None for frame in frames if posixpath.basename(frame[0]) != omitted_file}
     return [*(str(line) for _, line in frames), *(file for file, _ in frames)]
 
 
@@ -117,6 +119,9 @@ class OperatorShell(ShellHooks):
 
     async def call(self, call: ProgramCall, program: ShellProgram | None) -> int:
         shell, directory = call.shell, self.cluster.spec.directory
+        if (name := posixpath.basename(call.name)) in self.containers.stubs:
+            call_stack = _format_call_stack(call, omitted_file=name)
+            self.changes.record_stub_call([name, *call.words], call_stack, is_remote=bool(shell.place))
         if shell.place:
             return await super().call(call, program)
         argv = [call.name, *(word.replace(CONTAINER_DB_DIRECTORY, directory) for word in call.words)]

@@ -21,7 +21,22 @@ _SHELL_SOURCE = """\
 #!/bin/bash
 # Keep a pipe open without reading it. Its writer must not get SIGPIPE, and an enclosing loop may need the data.
 if [ -p /dev/stdin ]; then ( /bin/sleep 5 <&0 >/dev/null 2>&1 & ); fi
+(
+  exec 3<>"/dev/tcp/127.0.0.1/$OVNSWAP_LAB_CLOCK" &&
+    { printf 'stub %d %s\\n' $(($# + 1)) "$OVNSWAP_LINES" && printf '%s\\0' "${0##*/}" "$@"; } >&3 && read -r _ <&3
+) 2>/dev/null || :
 """
+_PYTHON_SOURCE = """\
+#!/usr/bin/env python3
+import contextlib, os, socket, sys
+words = [os.path.basename(sys.argv[0]), *sys.argv[1:]]
+request = f"stub {len(words)} {os.environ.get('OVNSWAP_LINES', '')}\\n" + "".join(f"{word}\\0" for word in words)
+with contextlib.suppress(KeyError, OSError):
+    with socket.create_connection(("127.0.0.1", int(os.environ["OVNSWAP_LAB_CLOCK"]))) as lab:
+        lab.sendall(os.fsencode(request))
+        lab.recv(1)
+"""
+"""The starts of a stub's script in a sandbox. They report the call to the lab, unless its environment was cleared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +61,10 @@ class Stub:
     def build_source(self, *, for_sandbox: bool) -> str:
         """Return the stub as a script. Its language matches its name, so that ``python3 NAME.py`` also works."""
         if self.name.endswith(".py"):
-            return f"#!/usr/bin/env python3\nprint({self._text!r}, end='')\n"
-        header = _SHELL_SOURCE if for_sandbox else "#!/bin/bash\n"
-        return f"{header}printf %s {shlex.quote(self._text)}\n"
+            return f"{_PYTHON_SOURCE}print({self._text!r}, end='')\n"
+        if not for_sandbox:  # The interpreter finds the stub by its name, and records the call.
+            return f'#!/bin/bash\n{self.name} "$@"\n'
+        return f"{_SHELL_SOURCE}printf %s {shlex.quote(self._text)}\n"
 
     def as_dict(self) -> dict[str, Any]:
         """Return the form for JSON output."""

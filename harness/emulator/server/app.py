@@ -54,6 +54,7 @@ from harness.emulator.workloads import targets_absent_application
 from harness.errors import OvnswapError
 from harness.shell.cmdline.normalize import strip_wrappers
 from harness.shell.errors import MissingProgram, Unknown, UnsupportedRequest
+from harness.shell.interpreter import ProgramCall
 
 T = TypeVar("T")
 
@@ -70,6 +71,9 @@ kube-ovn-controller reads its own write from its cache a few milliseconds later,
 missing (pkg/controller/init.go).
 """
 SHELL_COMMANDS = (["sh"], ["bash"], ["/bin/sh"], ["/bin/bash"])
+
+_REPORTS = ("call", "lacking", "stub", "unsupported", "unmatched")
+"""The requests of a sandboxed program that only report their arguments."""
 
 
 class ApiServer(ChangeLog):
@@ -197,25 +201,18 @@ class ApiServer(ChangeLog):
         - ``kubectl COUNT LINE...`` is followed by COUNT NUL-terminated arguments, and gets kubectl's result.
         - ``call COUNT LINE...``, ``lacking COUNT LINE...`` and ``now 0`` immediately get the current time.
         - ``unsupported COUNT LINE...`` is like ``lacking``, but for an operation that a stub cannot replace.
+        - ``stub COUNT LINE...`` is like ``call``, but for a stub.
         - ``unmatched 1`` is followed by the host pattern of a skipped Ansible play, and also gets the current time.
         """
         disconnect_errors = ConnectionError, ValueError, EOFError, asyncio.LimitOverrunError, asyncio.CancelledError
         with closing(writer), suppress(*disconnect_errors):
             verb, number, *lines = (await reader.readline()).decode().split()
-            if verb in ("kubectl", "call", "lacking", "unsupported", "unmatched"):
+            if verb in ("kubectl", *_REPORTS):
                 args = [(await reader.readuntil(b"\0"))[:-1].decode() for _ in range(int(number))]
-                if verb == "unmatched":
-                    self.unmatched_hosts |= dict.fromkeys(args)
-                    self.notes[f"skipped the play for '{args[0]}', which matches no host"] = None
-                elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
-                    self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
-            if verb == "lacking" and (argv := strip_wrappers(args)):
-                self.missing_programs.append(MissingProgram(argv[0], tuple(argv[1:])))
-            if verb in ("lacking", "unsupported"):
-                self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
+                self._record_report(verb, args, lines)
             if verb == "pause":
                 self.record_sleep(float(number), lines)
-            if verb in ("call", "now", "lacking", "unsupported", "unmatched"):
+            if verb in ("now", *_REPORTS):
                 writer.write(f"{self.clock.now():.3f}\n".encode())
                 await writer.drain()
                 return
@@ -232,6 +229,20 @@ class ApiServer(ChangeLog):
                 writer.write(done.result() or b"!")
                 await writer.drain()
             done.cancel()
+
+    def _record_report(self, verb: str, args: list[str], lines: list[str]) -> None:
+        """Record the arguments of a request to :meth:`_handle_sandbox_request`."""
+        if verb == "unmatched":
+            self.unmatched_hosts |= dict.fromkeys(args)
+            self.notes[f"skipped the play for '{args[0]}', which matches no host"] = None
+        elif verb == "stub":
+            self.record_stub_call(args, lines)
+        elif lines != ["ko"]:  # Do not record the kubectl calls that the kubectl-ko plugin makes internally.
+            self.record_command(["kubectl", *args] if verb == "kubectl" else args, lines)
+        if verb == "lacking" and (argv := strip_wrappers(args)):
+            self.missing_programs.append(MissingProgram(argv[0], tuple(argv[1:])))
+        if verb in ("lacking", "unsupported"):
+            self._containers.record_unsupported(f"{shlex.join(args)}: not supported by the lab")
 
     async def _run_kubectl(self, args: list[str]) -> bytes:
         """Run the in-process kubectl and encode its result, or return "real" if the real kubectl is needed.
@@ -271,7 +282,11 @@ class ApiServer(ChangeLog):
 
     def install_stubs(self, stubs: Sequence[Stub]) -> None:
         """Add ``stubs`` to the programs of the nodes and containers."""
-        self._containers.stubs = {stub.name: stub.run for stub in stubs}
+        self._containers.stubs = {stub.name: partial(self._run_remote_stub, stub) for stub in stubs}
+
+    async def _run_remote_stub(self, stub: Stub, call: ProgramCall) -> int:
+        self.record_stub_call([stub.name], (), is_remote=True)
+        return await stub.run(call)
 
     def token_for(self, namespace: str, name: str) -> str:
         """Return a token that has only the permissions of the ServiceAccount ``name``.

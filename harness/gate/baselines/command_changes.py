@@ -26,6 +26,7 @@ from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.nodes.containers import CallSite
 from harness.gate.baselines.approvals import ComparisonFinding
 from harness.gate.baselines.step_changes import COMPARISON_FIX, RULES_BY_ID, StepChanges
+from harness.gate.baselines.stub_calls import find_dropped_stub_calls
 from harness.gate.bash_comparison import GENERATED_POD_NAME, TIME_DEPENDENT_TEXT
 from harness.gate.script_evaluation import BACKUP_COMMAND
 from harness.procedures import steps
@@ -458,6 +459,11 @@ def _find_losses(
 ) -> Iterator[_Loss]:
     if old_run.stopped or new_run.code != 0:
         return  # The run is incomplete, which the gate reports anyway.
+    for call in find_dropped_stub_calls(old_run, new_run):
+        position = sum(step.command.source.at < call.source.at for step in old)
+        yield _Loss(
+            CommandStep(call, Role.CHANGE, call.source.typed), position, "a stub call of the baseline is missing"
+        )
     if _applies_plan(new_run) and not _applies_plan(old_run):
         return  # A plan has its own backups, waits and checks.
     if old_run.code != 0:  # The baseline's last wait or check has failed, so a fix may have to change it.

@@ -327,6 +327,14 @@ class ExecutedCommand:
     min_ready_seconds: dict[str, int] = field(default_factory=dict)
 
 
+def list_stub_calls(calls: Sequence[RecordedRequest], program: PreparedProgram) -> tuple[ExecutedCommand, ...]:
+    """Return ``calls``, which is :attr:`ChangeLog.stub_calls`, with the source line of each."""
+    return tuple(
+        ExecutedCommand(program.to_display_location(program.locate_request(call)), (call.typed, call.lines, call.files))
+        for call in calls
+    )
+
+
 def list_executed_commands(
     history: Sequence[RecordedRequest], program: PreparedProgram, observer: StepObserver
 ) -> tuple[ExecutedCommand, ...]:

@@ -88,6 +88,8 @@ class ScriptRun:
     last_call: RecordedRequest | None = None
     made: tuple[tuple[int, Step], ...] = ()
     """The steps derived from the script's changes, as (change number, step) pairs. Empty if a fault was injected."""
+    stub_calls: tuple[ExecutedCommand, ...] = field(default=(), repr=False, compare=False)
+    """The calls of stubs in order, with the stub's name in ``source.what``. Empty if a fault was injected."""
     execution_method: str = INTERPRETED
     """The execution method, including the reason if the sandbox was used."""
     container_actions: tuple[CheckerAction, ...] = ()

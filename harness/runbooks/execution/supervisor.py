@@ -34,7 +34,12 @@ from harness.rehearsal.faults.initial import faulty_nodes
 from harness.rehearsal.tolerance import CHECK_INTERVAL, Period, ToleranceWatch
 from harness.runbooks.command_table import installs_database_file
 from harness.runbooks.execution.attribution import RecoveryObserver, ScriptEvidence
-from harness.runbooks.execution.observed_changes import ActionReporter, StepObserver, list_executed_commands
+from harness.runbooks.execution.observed_changes import (
+    ActionReporter,
+    StepObserver,
+    list_executed_commands,
+    list_stub_calls,
+)
 from harness.runbooks.execution.plan_executor import PLAN_CLIENT, PlanExecutor, resume_stopped_change
 from harness.runbooks.execution.program import PreparedProgram
 from harness.runbooks.execution.result import ScriptRun
@@ -296,6 +301,7 @@ class RunSupervisor:
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             commands=list_executed_commands(change_log.history or (), program, self._observer),
+            stub_calls=list_stub_calls(change_log.stub_calls, program),
             known_issues=find_known_issues(practice.observer),
             helm_assumptions=helm_assumptions,
             harmful_upgrade=next(iter(harmful), None),
