@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,10 @@ from harness.cluster.spec import ClusterSpec
 from harness.gate.baselines.source_edits import SourceEdits
 from harness.gate.subject import Subject
 from harness.runbooks.lint.base import SourceLine
+from tests.support.cli import ovnswap
+from tests.support.paths import ROOT
 
+OPTIONS = ("--kube-ovn", "v1.16.2", "--kubernetes", "1.34", "--members", "3", "--runs", "1", "--jobs", "1")
 K = "kubectl -n kube-system"
 LIBRARY = f"""restart() {{
   {K} delete pod -l app=ovn-central --field-selector "spec.nodeName=$1" --wait=false
@@ -50,6 +54,71 @@ def write_versions(files: dict[str, str], *edits: tuple[str, str, str]) -> None:
         for name, text in contents.items():
             Path(directory, name).parent.mkdir(parents=True, exist_ok=True)
             Path(directory, name).write_text(text)
+
+
+def list_error_locations(subject: str, baseline: str) -> set[str]:
+    output = ovnswap("gate", subject, "--against", baseline, *OPTIONS, "--replays", "0", "-o", "github").stdout
+    errors = [line for line in output.splitlines() if line.startswith("::error ")]
+    return {re.sub(r"::error file=([^,]+),line=(\d+),.*", r"\1:\2", line) for line in errors}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("edit", "location"),
+    [
+        (("run.sh", 'for db in nb sb; do kubectl ko "$db" backup; done\n', ""), "new/run.sh:5"),
+        (("run.sh", "settle\n", ""), "new/run.sh:7"),
+        (("run.sh", "settle\n", "restart kube-ovn-control-plane\nsettle\n"), "new/run.sh:7"),
+        (("run.sh", "PAUSE=20", "PAUSE=9"), "new/run.sh:3"),
+        (("lib/pods.sh", f"  {K} rollout status deploy/ovn-central --timeout=9m\n", ""), "new/lib/pods.sh:6"),
+    ],
+    ids=["deleted line", "deleted call", "added call", "variable", "library"],
+)
+def test_errors_of_script_are_at_harmful_edit(edit, location):
+    write_versions(FILES, ("run.sh", "#!/bin/bash", "#!/usr/bin/env bash"), edit)
+    assert list_error_locations("new/run.sh", "old/run.sh") == {location}
+
+
+@pytest.mark.slow
+def test_errors_of_document_are_at_changed_line():
+    text = (ROOT / "examples/manual-removal/remove-node.md").read_text()
+    delay = '"minReadySeconds":30'
+    write_versions({"remove.md": text}, ("remove.md", delay, delay.replace("30", "12")))
+    line = text.partition(delay)[0].count("\n") + 1
+    assert list_error_locations("new/remove.md", "old/remove.md") == {f"new/remove.md:{line}"}
+
+
+MODULE = """from dataclasses import replace
+
+from harness.procedures import guarded, steps
+
+from .retire_parts import prepare
+
+
+def remove(view, node):
+    plan = guarded.remove(view, node)
+    return replace(plan, steps=(*prepare(), *plan.steps))
+"""
+PARTS = """from harness.procedures import steps
+
+
+def prepare():
+    return [
+        steps.Sleep(3),
+        steps.RolloutStatus("Deployment", "kube-ovn-controller"),
+        steps.Sleep(4),
+    ]
+"""
+
+
+@pytest.mark.slow
+def test_errors_of_function_are_at_deleted_line_of_imported_module():
+    files = {"retire.py": MODULE, "retire_parts.py": PARTS}
+    write_versions(files, ("retire_parts.py", PARTS.splitlines(keepends=True)[6], ""))
+    Path("old").rename("retire_old")  # Imported modules stay loaded, so the packages need unique names.
+    Path("new").rename("retire_new")
+    locations = list_error_locations("retire_new.retire:remove", "retire_old.retire:remove")
+    assert locations == {"retire_new/retire_parts.py:7"}
 
 
 def find_edits(*edits: tuple[str, str, str]) -> SourceEdits:

@@ -31,6 +31,7 @@ from harness.gate.baselines.inheritance import inherit_gaps
 from harness.gate.changed_files import check_not_procedure_module
 from harness.gate.cluster_matrix import DEFAULT_SPEC
 from harness.gate.exports import reject_unreadable_export
+from harness.gate.locations import point_to_edits
 from harness.gate.result import GateResult
 from harness.gate.settings import GateSettings
 from harness.gate.subject import (
@@ -287,10 +288,11 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
                 stack.enter_context(use_deadline(inf))
 
         try:
-            return _run_with_progress(subject, replace(settings, on_first_failure=announce_failure), baseline)
+            result = _run_with_progress(subject, replace(settings, on_first_failure=announce_failure), baseline)
         except Stuck as stuck:
             no_runs = stage_runner.StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
             return replace(no_runs, has_missing_runs=True, incomplete_reason=f"the time budget ran out, and {stuck}")
+    return result if baseline is None else point_to_edits(result, baseline)
 
 
 def _run_with_progress(subject: Subject, settings: GateSettings, baseline: Subject | None) -> GateResult:
