@@ -112,6 +112,8 @@ class Subject:
     """The reason why a program is tested with nodes that the gate fills in, instead of as written, or ""."""
     new_nodes: tuple[str, ...] = ()
     """The new nodes that the user has stated for a program, as ``NAME`` or ``NAME=ADDRESS``."""
+    stated_options: tuple[tuple[str, ...], ...] = ()
+    """The options that a replay command can omit, because ovnswap.toml supplies them."""
     cluster_change: ClusterChange | None = None
     """For the base of a pull request, the difference between the stated clusters of both commits, if any."""
     first_case: Case | None = None

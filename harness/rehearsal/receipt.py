@@ -35,15 +35,6 @@ LESS, FIRST_ROUND, ALL = "less", "first-round", "all"
 COVERAGE_LEVELS = (LESS, FIRST_ROUND, ALL)
 
 
-def coverage_extent(tested_count: int, fault_step_combinations: int, stopped: str) -> str:
-    """Return how complete a rehearsal was, as one of :data:`COVERAGE_LEVELS`.
-
-    ``fault_step_combinations`` is the number of (step, fault type) combinations, and ``tested_count`` is how many were
-    tested. ``stopped`` is the reason for an early stop, or "".
-    """
-    return ALL if not stopped else FIRST_ROUND if 0 < fault_step_combinations <= tested_count else LESS
-
-
 @dataclass(frozen=True, slots=True)
 class Receipt:
     """A parsed rehearsal receipt, which records the rehearsed plan, the faults and the verdict.
@@ -173,7 +164,9 @@ def classify_coverage(tally: RehearsalTally, fault_step_combinations: int, stopp
     """Return the coverage level of a rehearsal. If no fault had an effect, the rehearsal has covered nothing."""
     if not tally.effective_runs:
         return LESS
-    return coverage_extent(len(tally.tried), fault_step_combinations, stopped)
+    if not stopped:
+        return ALL
+    return FIRST_ROUND if 0 < fault_step_combinations <= len(tally.tried) else LESS
 
 
 def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:

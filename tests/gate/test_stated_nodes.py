@@ -90,10 +90,11 @@ def replay_first_failure(result):
     """Run the printed replay command, and return the reasons of the gate and of the replay."""
     failure = json.loads(result.stdout)["subjects"][0]["stories"][0]
     _, command, subject, *options = shlex.split(failure["replay"])
+    assert options == ["--as-is", "--no-faults"]
     return failure["reasons"], json.loads(ovnswap(command, subject, "-o", "json", *options).stdout)["reasons"]
 
 
-def test_replay_command_has_stated_new_nodes():
+def test_replay_command_uses_stated_new_nodes():
     result = gate(FIVE_ADDRESSES, 'new-nodes = ["db-d=10.4.0.14", "db-e=10.4.0.15"]')
     assert result.exit_code == ExitCode.FAILED, result.output
     reasons, replayed = replay_first_failure(result)

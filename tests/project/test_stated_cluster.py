@@ -170,6 +170,18 @@ def test_gate_gives_stated_releases_to_input_without_releases(project) -> None:
     assert "3 members on Kubernetes 1.33, Kube-OVN v1.15.24" in output
 
 
+@pytest.mark.parametrize("options", [(), ("--from", "cluster.txt")], ids=["stated", "option"])
+def test_replay_of_function_repeats_gate_run_on_cluster_file(project, monkeypatch, options: tuple[str, ...]) -> None:
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.delitem(sys.modules, "racks", raising=False)
+    Path("racks.py").write_text("from harness.procedures.guarded import remove\n")
+    project('[cluster]\nfile = "cluster.txt"\nmax-stall = 1')
+    result = ovnswap("gate", "racks:remove", *options, "--runs", "1", "--jobs", "1", "--replays", "0", "-o", "json")
+    failure = json.loads(result.stdout)["subjects"][0]["stories"][0]
+    assert ("cluster.txt" in failure["replay"]) is bool(options)
+    assert json.loads(ovnswap(*shlex.split(failure["replay"])[1:], "-o", "json").stdout)["digest"] == failure["digest"]
+
+
 def test_input_with_releases_ignores_stated_releases(project) -> None:
     project(STATED)
     assert rehearse_lab("remove", "rack3", "--no-faults", "cluster.txt") == ("v1.14.41", "1.31", 4)

@@ -235,6 +235,7 @@ def build_program(name: str, data: bytes, options: GateOptions) -> Subject:
         stated_members=options.members or 0,
         max_stall=options.max_stall,
         new_nodes=options.new_nodes,
+        stated_options=options.stated_options,
     )
 
 
@@ -244,7 +245,15 @@ def load_subjects(text: str, options: GateOptions) -> list[Subject]:
     An existing file takes precedence over a procedure of the same name.
     """
     subjects = _find_subjects(text, options)
-    return [replace(subject, accept_stall=options.accept_stall, max_stall=options.max_stall) for subject in subjects]
+    return [
+        replace(
+            subject,
+            accept_stall=options.accept_stall,
+            max_stall=options.max_stall,
+            stated_options=options.stated_options,
+        )
+        for subject in subjects
+    ]
 
 
 def _find_subjects(text: str, options: GateOptions) -> list[Subject]:

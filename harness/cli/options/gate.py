@@ -21,7 +21,12 @@ from harness.gate.cluster_matrix import DEFAULT_SPEC, VERSION_PROFILES
 from harness.gate.settings import GateSettings
 from harness.project.config import GateConfig, Statement, load_config
 from harness.project.find import CONFIG_FILE, find_config, list_config_directories
-from harness.project.stated_cluster import StatedCluster, select_stated_cluster
+from harness.project.stated_cluster import (
+    StatedCluster,
+    override_procedure_settings,
+    select_stated_cluster,
+    with_member_down,
+)
 from harness.rehearsal.depth import Depth
 from harness.report.rehearsal.lab import format_uncopied
 from harness.util.files import display_name
@@ -77,6 +82,8 @@ class GateOptions(OptionGroup):
     """The new nodes from the procedure's table, as ``NAME`` or ``NAME=ADDRESS``."""
     down: str | None = None
     """The member that is down from the start, according to the procedure's table."""
+    stated_options: tuple[tuple[str, ...], ...] = ()
+    """The options that a replay command can omit, because ``ovnswap rehearse`` reads them from ovnswap.toml."""
     base_reference: str | None = None
     """The Git commit that ``--base`` names."""
 
@@ -85,9 +92,7 @@ class GateOptions(OptionGroup):
         """The lab for programs: a copy of the user's cluster, or else the default lab with one spare node."""
         members = self.members or DEFAULT_SPEC.members
         spec = self.user_cluster or replace(DEFAULT_SPEC, members=members, spares=1, versions=self.profiles[0])
-        if self.down is None or self.down in spec.down:
-            return spec
-        return replace(spec, begin=(*spec.begin, ("node-loss", self.down)))
+        return with_member_down(spec, self.down)
 
     @property
     def has_stated_nodes(self) -> bool:
@@ -151,10 +156,14 @@ class OptionResolver:
             raise BadInput(f"{option} has no effect with --from", why=why, todo="remove the option")
         self._options, self._config = options, config
         self._read_cluster = cache(_read_cluster)  # The input may be stdin, which can be read only once.
+        self._list_options = cache(StatedCluster.list_options)
 
     def resolve(self, name: str) -> GateOptions:
         """Return the options for the gate's argument ``name``."""
-        return self._resolve(self._config, self._config.find_procedure(name))
+        options = self._resolve(self._config, name)
+        if self._config.path is None or self._options.config or self._options.froms:
+            return options  # A replay would read another file, or must ignore the stated cluster.
+        return replace(options, stated_options=self._list_options(select_stated_cluster(self._config, name)))
 
     def resolve_in_base(self, name: str, base: Path, previous_name: str) -> GateOptions:
         """Return the options that ``name`` had under ``previous_name`` in ``base``, the copy of the base commit.
@@ -164,31 +173,30 @@ class OptionResolver:
         config = _load_base_config(self._options.config, base)
         if config is None:
             config, previous_name = self._config, name
-        return self._resolve(config, config.find_procedure(previous_name), base)
+        return self._resolve(config, previous_name, base)
 
-    def _resolve(self, config: GateConfig, procedure: Statement, base: Path | None = None) -> GateOptions:
-        options, cluster = self._options, config.cluster
-        if procedure.file:  # The procedure's own cluster file replaces the whole stated cluster.
-            cluster = Statement(file=procedure.file, max_stall=cluster.max_stall)
-        overridden = {stub.partition("=")[0] for stub in options.stub}
+    def _resolve(self, config: GateConfig, name: str, base: Path | None = None) -> GateOptions:
+        options = self._options
+        overrides = Statement(arguments=options.arguments, stubs=options.stub, max_stall=options.max_stall)
+        stated = override_procedure_settings(select_stated_cluster(config, name).statement, overrides)
         options = replace(
             options,
-            arguments=options.arguments or procedure.arguments,
-            stub=(*(stub for stub in procedure.stubs if stub.partition("=")[0] not in overridden), *options.stub),
-            max_stall=options.max_stall or procedure.max_stall or cluster.max_stall,
-            new_nodes=procedure.new_nodes,
-            down=procedure.down,
+            arguments=stated.arguments,
+            stub=stated.stubs,
+            max_stall=stated.max_stall,
+            new_nodes=stated.new_nodes,
+            down=stated.down,
         )
         if not options.froms:  # A cluster file on the command line replaces the whole stated cluster.
             # The stated OVS belongs to the stated Kube-OVN release.
-            is_other_release = bool(options.kube_ovn and cluster.kube_ovn and options.kube_ovn != cluster.kube_ovn)
+            is_other_release = bool(options.kube_ovn and stated.kube_ovn and options.kube_ovn != stated.kube_ovn)
             options = replace(
                 options,
-                members=options.members or procedure.members or cluster.members,
-                kubernetes=options.kubernetes or cluster.kubernetes,
-                kube_ovn=options.kube_ovn or cluster.kube_ovn,
-                ovs=options.ovs or (None if is_other_release else cluster.ovs),
-                froms=(config.locate(cluster.file),) if cluster.file else (),
+                members=options.members or stated.members,
+                kubernetes=options.kubernetes or stated.kubernetes,
+                kube_ovn=options.kube_ovn or stated.kube_ovn,
+                ovs=options.ovs or (None if is_other_release else stated.ovs),
+                froms=(stated.file,) if stated.file else (),
             )
         if base is not None:
             options = replace(options, froms=tuple(_select_base_copy(file, base) for file in options.froms))

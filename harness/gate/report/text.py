@@ -589,8 +589,11 @@ def build_replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         tested.verb if tested.shares_file else "",
         case.request.node,
     )
+    # A plan's replay takes its releases from the plan, or is a built-in procedure, which has another table.
+    stated_options = () if tested.is_plan and tested.function is None else tested.stated_options
     if not is_script and case.export is None and (not tested.file or case.request.given is None):
-        return ReplayArguments(case.request.subject)
+        cluster_files = tested.cluster_files if case.spec.nodes else ()
+        return ReplayArguments(case.request.subject, cluster_files, stated_options=stated_options)
     uses_own_cluster = bool(case.spec.nodes) or (False if node else None)
     return ReplayArguments(
         tested.file,
@@ -602,5 +605,6 @@ def build_replay_arguments(result: GateResult, case: Case) -> ReplayArguments:
         stubs=tuple(map(str, tested.stubs)),
         members=tested.stated_members if case.spec.nodes else 0,
         new_nodes=tested.new_nodes,
+        stated_options=stated_options,
         uses_sandbox=is_sandbox_required(result.bash_check),
     )
