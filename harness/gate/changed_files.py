@@ -90,6 +90,9 @@ class _Project:
                 selected += self._list_affected(name)
             except BadInput as error:
                 errors[name] = error
+        for name in filter(_has_invalid_bytes, selected):  # A report could not name such a file.
+            errors[name] = BadInput("the file name is not valid UTF-8", todo="rename the file")
+        selected = [name for name in selected if not _has_invalid_bytes(name)]
         # In a replay command, a name with a leading dash would be taken for an option.
         names = [f"./{name}" if name.startswith("-") else name for name in dict.fromkeys(selected)]
         return Selection(names, errors)
@@ -124,6 +127,11 @@ class _Project:
             return []  # The scripts that source it are readers too.
         importers = self._find_importers(name)
         return [*importers, *_list_subjects(name, self._on_message, is_imported=bool(importers), is_quiet=True)]
+
+
+def _has_invalid_bytes(name: str) -> bool:
+    """Return whether Python has represented a byte of the file name ``name`` as a surrogate."""
+    return any("\udc80" <= character <= "\udcff" for character in name)
 
 
 def check_not_procedure_module(name: str) -> None:

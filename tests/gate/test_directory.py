@@ -112,6 +112,13 @@ def test_every_format_reports_file_that_cannot_be_evaluated() -> None:
     assert ElementTree.parse("../report/junit.xml").find("testsuite[@errors='1']/testcase/error") is not None
 
 
+@pytest.mark.parametrize("suffix", [".sh", ".pdf"])
+def test_file_name_that_is_not_utf_8_is_reported_as_not_evaluated(suffix: str) -> None:
+    commit_files({os.fsdecode(b"ops/\xff") + suffix: SAFE})
+    output = gate(ExitCode.USAGE, "--base", "main", "--report", "../report", "-o", "github").stdout
+    assert f"not evaluated: ops/\\udcff{suffix}" in output
+
+
 @pytest.mark.slow
 def test_failure_decides_overall_verdict_and_bad_files_hide_no_procedure() -> None:
     broken = {"ops/a.pdf": "%PDF", "ops/b.json": '{"verb": "remove", "digest": "1", "steps": ['}

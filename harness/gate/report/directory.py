@@ -6,7 +6,7 @@ import os
 from dataclasses import replace
 
 from harness.gate.directory_result import DirectoryResult
-from harness.gate.report.github import format_annotations, format_job_summary, format_program_annotation
+from harness.gate.report.github import format_annotations, format_error_annotation, format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
@@ -15,6 +15,7 @@ from harness.gate.result import FAILED, INCONCLUSIVE, PASSED
 from harness.report import json_data
 from harness.report.page import Page
 from harness.util.quoting import clean
+from harness.util.terminal_text import printable
 
 
 def format_overall_verdict(result: DirectoryResult) -> str:
@@ -36,23 +37,26 @@ def _describe_outcome(result: DirectoryResult) -> str:
     return f"procedures in {directory} that changed since {result.merge_base}: {', '.join(parts)}"
 
 
+def _list_errors(result: DirectoryResult) -> list[tuple[str, str]]:
+    """Return the name and the message of each error, with unprintable characters escaped."""
+    return [(printable(name), clean(str(error))) for name, error in result.errors.items()]
+
+
 def _format_errors(result: DirectoryResult) -> list[str]:
-    return [clean(f"not evaluated: {name}: {error}") for name, error in result.errors.items()]
+    return [f"not evaluated: {name}: {error}" for name, error in _list_errors(result)]
 
 
 def format_directory_report(result: DirectoryResult, output_format: str, *, details: bool = True) -> str:
     """Return the report in one of the formats of ``--output``."""
     if output_format == "json":
-        errors = [{"subject": name, "error": str(error)} for name, error in result.errors.items()]
+        errors = [{"subject": name, "error": error} for name, error in _list_errors(result)]
         overall = {"verdict": result.verdict, "mergeBase": result.merge_base, "notEvaluated": errors}
         return json_data.dump(gate_data(result.results) | overall)
     if output_format == "junit":
         return format_junit(result.results, errors=result.errors)
     annotations = []
     if output_format == "github":
-        annotations = [
-            format_program_annotation(name, [str(error)], failed=True) for name, error in result.errors.items()
-        ]
+        annotations = [format_error_annotation(name, error) for name, error in _list_errors(result)]
         annotations += format_annotations(result.results)
     sections = (
         [*annotations, *format_gate_report(result.results, details=details)],

@@ -137,6 +137,13 @@ def format_program_annotation(name: str, lines: Sequence[str], *, failed: bool) 
     return f"::{'error' if failed else 'notice'} {where}::{_escape_message(chr(10).join(lines)[:MAX_MESSAGE_LENGTH])}"
 
 
+def format_error_annotation(name: str, message: str) -> str:
+    """Return the annotation for a file or procedure that could not be evaluated."""
+    where = f"file={_format_path(name)},line=1," if os.path.isfile(name) else ""
+    title = _escape_property("ovnswap gate: not evaluated")
+    return f"::error {where}title={title}::{_escape_message(message[:MAX_MESSAGE_LENGTH])}"
+
+
 def _annotation(level: str, result: GateResult, line: int, title: str, message: str, file: str = "") -> str:
     file = file or result.subject.file
     where = [f"file={_format_path(file)}", f"line={max(line, 1)}"] if file else []
