@@ -6,6 +6,6 @@ with a fixed list of cases. The runs are grouped into stages, such as the runs w
 bugs.
 
 Start with ``subject.py``, which defines what is tested, and ``stages.py``, which defines the test cases. ``engine.py``
-runs plans through the stages. ``script_stages.py`` does the same for runbooks and scripts, in the built-in shell or in
-the lab's sandbox. The main tests are in ``tests/gate/test_gate.py``.
+runs every subject through its stages, and has the driver for plans. ``script_driver.py`` has those for runbooks and
+scripts. The main tests are in ``tests/gate/test_gate.py``.
 """

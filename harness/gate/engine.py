@@ -1,18 +1,19 @@
-"""Run the gate's test cases for one procedure, and produce a verdict."""
+"""Run the gate on one subject. A :class:`Driver` supplies the parts that depend on the kind of subject."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from typing import Protocol
 
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
-from harness.gate.baselines.compare import compare_steps_by_cluster, merge_step_changes
+from harness.gate.baselines.compare import compare_steps_by_cluster
 from harness.gate.baselines.inheritance import BaseRuns
-from harness.gate.baselines.runner import make_baseline_runner
+from harness.gate.baselines.runner import BaseRunner, make_baseline_runner
+from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.exemptions import PlanExemptions
 from harness.gate.exports import list_candidate_profiles, select_export_profiles
@@ -22,102 +23,205 @@ from harness.gate.real_replay import replay_failure
 from harness.gate.result import MAX_DETAILED_FAILURES, FailureMode, GateResult
 from harness.gate.settings import GateSettings
 from harness.gate.stage_runner import GateProgressCallback, StageRunner
-from harness.gate.stages import build_plan_stages, partition_clusters, select_applicable_clusters
+from harness.gate.stages import (
+    GateStage,
+    build_plan_stages,
+    select_applicable_clusters,
+    select_other_releases,
+)
 from harness.gate.subject import Subject
 from harness.invariants.base import find_violation_time
+from harness.procedures.custom.own_steps import list_commands
 from harness.rehearsal import single_run, worker_pool
 from harness.rehearsal.case import Case
+from harness.rehearsal.exposure import Exposure, measure_exposure
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.waiver import find_waived_steps
 from harness.runbooks import reader
 from harness.runbooks.execution.exports.operators import UnsupportedExport
 from harness.runbooks.runbook import INTERPRETER_METHOD
+from harness.util.progress import Notify, discard
 from harness.util.signals import Halted, allow_interruption
 
-_DEFAULT_SETTINGS = GateSettings()
+
+class Driver(Protocol):
+    """The cases of a plan, a document or a program, and the way to run them and to explain a failure."""
+
+    subject: Subject
+    settings: GateSettings
+    digest: str
+    stages: Sequence[GateStage]
+    other_release_cases: Sequence[Case]
+
+    def find_exemption(self, stage: str, run: RunSummary) -> str:
+        """Return why the failed ``run`` is exempt, or "" if it is not."""
+
+    def prepare_baseline(self, baseline: Subject) -> tuple[BaseRunner, StepChanges]:
+        """Return the runner for ``baseline``, and the difference between its steps and the subject's."""
+
+    def run_cases(self, cases: Iterator[Case]) -> Iterable[RunSummary]:
+        """Run ``cases`` on the workers, and yield the results in order. Omit the runs that were aborted."""
+
+    def run_case(self, case: Case) -> RunSummary:
+        """Return the result that the replay command of ``case`` has."""
+
+    def measure_exposure(self, case: Case) -> Exposure | None:
+        """Return the exposure of the fault-free ``case``, which has run."""
+
+    def explain(self, failure: FailureMode) -> FailureMode:
+        """Return ``failure`` with its cause and its location in the user's code."""
+
+    def find_real_case(self, failure: FailureMode) -> Case | None:
+        """Return the case that repeats ``failure`` on real servers, or None if they cannot run the subject."""
+
+    def complete(self, result: GateResult) -> GateResult:
+        """Return ``result`` with the lint findings, and the facts that only this kind of subject has."""
 
 
-def gate_plan(
+def run_gate(
     subject: Subject,
-    settings: GateSettings = _DEFAULT_SETTINGS,
+    settings: GateSettings,
     on_progress: GateProgressCallback = lambda stage, runs, bad: None,
     baseline: Subject | None = None,
+    *,
+    notify: Notify = discard,
 ) -> GateResult:
-    """Lint the plan ``subject``, run it on simulated clusters with and without faults, and return the result.
+    """Lint ``subject``, run it on simulated clusters with and without faults, and compare it with ``baseline``.
 
-    ``baseline`` is a plan or a parsed runbook to compare with. Raise :class:`OvnswapError` if the plan applies to none
-    of the test clusters, or if the baseline applies to none of the plan's.
-
-    The text of an export is executed. If the lab cannot do that, only its steps are tested, and it cannot pass.
+    Raise :class:`BadInput` if either one cannot run here or changes nothing. If the lab cannot execute the text of an
+    export, only its steps are tested, and it cannot pass.
     """
-    if subject.verb == PlanVerb.RESTORE:
-        raise BadInput("the gate cannot evaluate a restore", todo=f"run ovnswap rehearse {subject.file} instead")
-    try:
-        result = _gate_plan(subject, settings, on_progress, baseline)
-    except UnsupportedExport as error:
-        result = _gate_plan(subject.without_export(), settings, on_progress, baseline and baseline.without_export())
-        return replace(result, unexecuted_export=f"{error.seen}: {error.why}")
-    return replace(result, execution_method=INTERPRETER_METHOD) if subject.runs_export and result.runs else result
-
-
-def _gate_plan(
-    subject: Subject, settings: GateSettings, on_progress: GateProgressCallback, baseline: Subject | None
-) -> GateResult:
     started_at = settings.clock()
     if baseline is not None:
         settings = settings.for_comparison()
-    candidates = list_candidate_profiles(settings.all_profiles)
-    deciding = select_export_profiles(subject, settings.profiles, candidates)
-    others = select_export_profiles(subject, settings.other_profiles, candidates)
-    others = tuple(profile for profile in others if profile not in deciding)
-    settings = replace(settings, profiles=deciding, other_profiles=others)
-    applicable, skipped = select_applicable_clusters(subject, settings.profiles)
-    changes = compare_steps_by_cluster(subject, baseline, applicable) if baseline is not None else {}
-    base = None if baseline is None else BaseRuns(subject, baseline, make_baseline_runner(baseline), settings)
-    stages = build_plan_stages(subject, applicable, settings.corpus, settings.profiles, settings.selection)
-    runs = StageRunner(stages, settings, on_progress, started_at, PlanExemptions(subject.verb), base=base)
-    if subject.verb != PlanVerb.RECOVER:
-        should_stop, pool = settings.is_expired, settings.pool
-        on_others = [replace(applicable[0], versions=versions) for versions in others]
-        on_others, skipped_releases = partition_clusters(subject, on_others)
-        skipped = [*skipped_releases, *skipped]  # The text report shows only the first few.
-        other_cases = [subject.case(variant) for variant in on_others]
-        runs.run_cases(
-            partial(worker_pool.run, jobs=settings.jobs, should_stop=should_stop, executor=pool), other_cases
+    if subject.is_plan:
+        try:
+            return _run_driver(PlanDriver(subject, settings), on_progress, baseline, started_at)
+        except UnsupportedExport as error:
+            result = run_gate(subject.without_export(), settings, on_progress, baseline and baseline.without_export())
+            return replace(result, unexecuted_export=f"{error.seen}: {error.why}")
+    from harness.gate.script_driver import DocumentDriver, ProgramDriver  # A plan does not need the interpreter.
+
+    if subject.verb == PlanVerb.RECOVER and subject.procedure != ProcedureName.SCRIPT:
+        subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
+    make_driver = ProgramDriver if subject.procedure == ProcedureName.SCRIPT else DocumentDriver
+    return _run_driver(make_driver(subject, settings, notify), on_progress, baseline, started_at)
+
+
+def _run_driver(
+    driver: Driver, on_progress: GateProgressCallback, baseline: Subject | None, started_at: float
+) -> GateResult:
+    subject, settings = driver.subject, driver.settings
+    base, difference = None, StepChanges()
+    if baseline is not None:
+        run_baseline, difference = driver.prepare_baseline(baseline)
+        base = BaseRuns(subject, baseline, run_baseline, settings)
+    runs = StageRunner(driver.stages, settings, on_progress, started_at, driver.find_exemption, base=base)
+    runs.run_cases(driver.run_cases, driver.other_release_cases)
+    runs.confirm_failures(driver.run_case)
+    result = runs.result(subject, driver.digest)
+    result.step_changes, result.findings = difference.lines, difference.findings
+    failures = [*map(driver.explain, _name_ovs_bugs(result.failures, driver.run_case, settings.should_stop))]
+    replayed = [_replay_on_real_servers(driver, failure) for failure in failures[: settings.max_real_replays]]
+    result.failures = (*replayed, *failures[len(replayed) :])
+    result.inherited_failures = tuple(map(driver.explain, result.inherited_failures))
+    result.exposures = find_exposures(runs.all_runs, driver.measure_exposure)
+    return driver.complete(result)
+
+
+def _to_recovery_script(subject: Subject) -> Subject:
+    """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
+    part = reader.extract_procedure(subject.data, subject.file, subject.verb)
+    return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
+
+
+def _name_ovs_bugs(
+    failures: Sequence[FailureMode], run: Callable[[Case], RunSummary], should_stop: Callable[[], bool]
+) -> list[FailureMode]:
+    """Return ``failures``, and add the known OVS bug that causes it to each failure that reports show in full."""
+    named = list(failures)
+    with suppress(Halted), allow_interruption():
+        for index, failure in enumerate(failures[:MAX_DETAILED_FAILURES]):
+            if not should_stop():
+                named[index] = replace(failure, ovs_bug=explain_ovs_bug(failure.shortest_run, run))
+    return named
+
+
+def _replay_on_real_servers(driver: Driver, failure: FailureMode) -> FailureMode:
+    settings = driver.settings
+    if (case := driver.find_real_case(failure)) is None:
+        return failure
+    if settings.is_expired() and not settings.should_stop():
+        return replace(failure, replay_skip_reason="not run on real servers: the time budget ran out")
+    return replay_failure(failure, case, settings.time_scale, settings.should_stop)
+
+
+class PlanDriver:
+    """The :class:`Driver` for a plan. The constructor rejects a plan that fits no test cluster."""
+
+    def __init__(self, subject: Subject, settings: GateSettings) -> None:
+        if subject.verb == PlanVerb.RESTORE:
+            raise BadInput("the gate cannot evaluate a restore", todo=f"run ovnswap rehearse {subject.file} instead")
+        candidates = list_candidate_profiles(settings.all_profiles)
+        deciding = select_export_profiles(subject, settings.profiles, candidates)
+        others = select_export_profiles(subject, settings.other_profiles, candidates)
+        others = tuple(profile for profile in others if profile not in deciding)
+        self.subject, self.settings = subject, replace(settings, profiles=deciding, other_profiles=others)
+        self._variants, self._skipped = select_applicable_clusters(subject, deciding)
+        self._plan = subject.plan(self._variants[0])[0]
+        self.digest, self.find_exemption = self._plan.digest, PlanExemptions(subject.verb)
+        self.stages: Sequence[GateStage] = ()
+        self.other_release_cases: Sequence[Case] = ()
+        if subject.verb != PlanVerb.RECOVER:
+            self.stages = build_plan_stages(subject, self._variants, settings.corpus, deciding, settings.selection)
+            self.other_release_cases, skipped = select_other_releases(subject, self._variants[0], others)
+            self._skipped = [*skipped, *self._skipped]  # The text report shows only the first few.
+
+    def prepare_baseline(self, baseline: Subject) -> tuple[BaseRunner, StepChanges]:
+        return make_baseline_runner(baseline), compare_steps_by_cluster(self.subject, baseline, self._variants)
+
+    def run_cases(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
+        settings = self.settings
+        return worker_pool.run(cases, jobs=settings.jobs, should_stop=settings.is_expired, executor=settings.pool)
+
+    def run_case(self, case: Case) -> RunSummary:
+        return single_run.run(case)
+
+    def measure_exposure(self, case: Case) -> Exposure | None:
+        return measure_exposure(case)
+
+    def explain(self, failure: FailureMode) -> FailureMode:
+        if not self.settings.should_stop():
+            failure = add_first_failure(failure)
+        return add_step_locations(self.subject, replace(failure, line=_find_cause_line(self.subject, failure)))
+
+    def find_real_case(self, failure: FailureMode) -> Case | None:
+        return failure.shortest_run.case
+
+    def complete(self, result: GateResult) -> GateResult:
+        subject, first = self.subject, self._variants[0]
+        own, compared = subject.findings(first), list(result.findings)
+        if subject.function is not None:
+            own = [describe_for_python(finding, self._plan.steps) for finding in own]
+            compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
+        names, findings = _runbook_names(subject, first), dict.fromkeys([*result.rate_findings(own), *compared])
+        failures = tuple(
+            _rename_nodes(subject, failure, record=at < MAX_DETAILED_FAILURES and not self.settings.should_stop())
+            for at, failure in enumerate(result.failures)
         )
-        runs.confirm_failures(single_run.run)
-    result = runs.result(subject, subject.plan(applicable[0])[0].digest)
-    counted = []
-    for failure in name_ovs_bugs(result.failures, single_run.run, settings.should_stop):
-        explained = failure if settings.should_stop() else add_first_failure(failure)
-        counted.append(_locate_failure(subject, explained))
-    counted[: settings.max_real_replays] = [
-        replay_on_real_servers(worst, settings, worst.shortest_run.case)
-        for worst in counted[: settings.max_real_replays]
-    ]
-    failures = tuple(
-        _rename_nodes(subject, failure, record=at < MAX_DETAILED_FAILURES and not settings.should_stop())
-        for at, failure in enumerate(counted)
-    )
-    names, difference = _runbook_names(subject, applicable[0]), merge_step_changes(changes.values())
-    own, compared = subject.findings(applicable[0]), list(difference.findings)
-    if subject.function is not None:
-        steps = subject.plan(applicable[0])[0].steps
-        own = [describe_for_python(finding, steps) for finding in own]
-        compared = [describe_for_python(finding, ()) for finding in compared]  # They may be from another cluster.
-    findings = dict.fromkeys([*result.rate_findings(own), *compared])
-    return replace(
-        result,
-        findings=tuple(map(names.rename_in_finding, findings)),
-        step_changes=tuple(map(names.rename_in_text, difference.lines)),
-        variants=tuple(applicable),
-        skipped_variants=tuple(skipped),
-        failures=failures,
-        exposures=find_exposures(runs.all_runs),
-        waived_steps=_find_waived_steps(subject, applicable),
-        inherited_failures=tuple(_describe_in_user_terms(subject, failure) for failure in result.inherited_failures),
-    )
+        return replace(
+            result,
+            findings=tuple(map(names.rename_in_finding, findings)),
+            step_changes=tuple(map(names.rename_in_text, result.step_changes)),
+            variants=tuple(self._variants),
+            skipped_variants=tuple(self._skipped),
+            failures=failures,
+            inherited_failures=tuple(_rename_nodes(subject, item, record=False) for item in result.inherited_failures),
+            waived_steps=_find_waived_steps(subject, self._variants),
+            command_step_count=len(list_commands(self._plan)),
+            execution_method=INTERPRETER_METHOD if subject.runs_export and result.runs else "",
+        )
 
 
 def _find_waived_steps(subject: Subject, variants: Sequence[ClusterVariant]) -> tuple[int, ...]:
@@ -128,27 +232,6 @@ def _find_waived_steps(subject: Subject, variants: Sequence[ClusterVariant]) -> 
         ):
             return numbers
     return ()
-
-
-def _locate_failure(subject: Subject, failure: FailureMode) -> FailureMode:
-    return add_step_locations(subject, replace(failure, line=_find_cause_line(subject, failure)))
-
-
-def _describe_in_user_terms(subject: Subject, failure: FailureMode) -> FailureMode:
-    """Return ``failure`` with the lines and node names of the user's file."""
-    return _rename_nodes(subject, _locate_failure(subject, failure), record=False)
-
-
-def name_ovs_bugs(
-    failures: Sequence[FailureMode], run: Callable[[Case], RunSummary], should_stop: Callable[[], bool]
-) -> list[FailureMode]:
-    """Return ``failures``, and add the known OVS bug that causes it to each failure that reports show in full."""
-    named = list(failures)
-    with suppress(Halted), allow_interruption():
-        for index, failure in enumerate(failures[:MAX_DETAILED_FAILURES]):
-            if not should_stop():
-                named[index] = replace(failure, ovs_bug=explain_ovs_bug(failure.shortest_run, run))
-    return named
 
 
 def _runbook_names(subject: Subject, variant: ClusterVariant) -> RunbookNames:
@@ -191,10 +274,3 @@ def _find_cause_line(subject: Subject, failure: FailureMode) -> int:
     started = [written_steps[step.number - 1] for step in logged if step and step.number <= len(written_steps)]
     candidates = [written for written in started if not written.step.read_only] or started
     return candidates[-1].line if candidates else subject.line
-
-
-def replay_on_real_servers(failure: FailureMode, settings: GateSettings, case: Case) -> FailureMode:
-    """Replay ``case`` on real servers. See :func:`harness.gate.real_replay.replay_failure`."""
-    if settings.is_expired() and not settings.should_stop():
-        return replace(failure, replay_skip_reason="not run on real servers: the time budget ran out")
-    return replay_failure(failure, case, settings.time_scale, settings.should_stop)

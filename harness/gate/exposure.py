@@ -8,7 +8,7 @@ from typing import Any
 
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.rehearsal.case import Case
-from harness.rehearsal.exposure import Exposure, FailureCost, measure_exposure
+from harness.rehearsal.exposure import Exposure, FailureCost
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.exposure import exposure_data, exposure_facts
@@ -24,8 +24,7 @@ class ClusterExposure:
 
 
 def find_exposures(
-    runs: Sequence[tuple[str, ClusterVariant, RunSummary]],
-    measure: Callable[[Case], Exposure | None] = measure_exposure,
+    runs: Sequence[tuple[str, ClusterVariant, RunSummary]], measure: Callable[[Case], Exposure | None]
 ) -> tuple[ClusterExposure, ...]:
     """Return the longest exposure for each cluster size that has one. ``runs`` has (stage, cluster, result) tuples.
 

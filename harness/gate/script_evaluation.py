@@ -26,9 +26,8 @@ from harness.gate.gaps import explain_gaps, list_command_gaps
 from harness.invariants.liveness import MAX_STALL_SECONDS
 from harness.procedures import steps
 from harness.procedures.steps import Kick
-from harness.rehearsal.case import Case, PlannedFault, Position
+from harness.rehearsal.case import PlannedFault, Position
 from harness.rehearsal.exposure import Exposure, summarize_periods
-from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.tolerance import CHECK_INTERVAL, find_tolerance_drops
 from harness.runbooks.command_table import PLUGIN_RESTORE, UNVERIFIED_FILE, UnsimulatedCommand
 from harness.runbooks.execution.attribution import describe_change
@@ -51,10 +50,6 @@ _RULES = ("HEADER-LEFT", "PLUGIN-RESTORE", "STANDALONE-COPY")
 Any other mistake makes the run itself fail, so it needs no rule.
 """
 _RESTORE = re.compile(r"\bko nb restore\b")
-
-
-def summarize_script_run(case: Case, result: ScriptRun) -> RunSummary:
-    return result.summary(case)
 
 
 def explain_script_failure(run: ScriptRun) -> Explanation | None:

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.gate.exemptions import CANNOT_RESUME, PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
-from harness.gate.script_evaluation import summarize_script_run
 from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import is_same_failure
@@ -51,5 +50,5 @@ class ScriptExemptions:
         )
         control = Case(SCRIPT_REQUEST, case.spec, planned_faults, moved=case.moved)
         if control not in self._controls:
-            self._controls[control] = summarize_script_run(control, _IDLE_SCRIPT.run(control, self._should_stop))
+            self._controls[control] = _IDLE_SCRIPT.run(control, self._should_stop).summary(control)
         return self._controls[control]

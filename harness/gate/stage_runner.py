@@ -306,5 +306,10 @@ class StageRunner:
         return result
 
 
+def build_empty_result(subject: Subject, settings: GateSettings, started_at: float) -> GateResult:
+    """Return the result for a subject that has no case to run."""
+    return StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+
+
 def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:
     return [run for run in runs if is_failed_run(run[2], run[1])]

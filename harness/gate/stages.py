@@ -225,6 +225,14 @@ def round_robin(sources: Iterable[Iterable[StageCase]], count: int = 1) -> Itera
             waiting.append(remaining)
 
 
+def select_other_releases(
+    subject: Subject, variant: ClusterVariant, profiles: Sequence[Versions]
+) -> tuple[list[Case], list[tuple[ClusterVariant, str]]]:
+    """Return the fault-free case of ``variant`` on each of ``profiles``, and the skipped clusters with the reason."""
+    applicable, skipped = partition_clusters(subject, [replace(variant, versions=versions) for versions in profiles])
+    return [subject.case(other) for other in applicable], skipped
+
+
 def partition_clusters(
     subject: Subject, variants: Sequence[ClusterVariant]
 ) -> tuple[list[ClusterVariant], list[tuple[ClusterVariant, str]]]:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from harness.errors import BadInput
 from harness.gate.baselines.approvals import ComparisonFinding, PullRequestApproval, parse_approvals
 from harness.gate.baselines.read_files import APPROVALS_FILE
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.report.github import format_annotations, format_job_summary
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
@@ -36,7 +36,7 @@ NEW = Subject("new.md", "remove", file="new.md", data=b"new\n")
 def differing() -> GateResult:
     """A result whose runs have passed, and that fails only in the comparison with ``OLD``."""
     (guarded,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(guarded, SINGLE_RUN.for_comparison())
+    result = run_gate(guarded, SINGLE_RUN.for_comparison())
     compared = replace(result, baseline_name=OLD.label, baseline_metrics=result.metrics, compared_runs=1)
     return replace(compared, subject=NEW, findings=(ComparisonFinding(*FINDING),), regressions=("it is slower",))
 

@@ -12,7 +12,7 @@ import pytest
 from harness.errors import BadInput
 from harness.gate import engine, stage_runner
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.report.github import format_annotations, format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
@@ -53,7 +53,7 @@ def build_plan_without(kind: type[steps.Step]) -> Subject:
 
 @pytest.mark.slow
 def test_dropped_backups_fail_and_appear_in_every_format() -> None:
-    result = gate_plan(build_plan_without(steps.Backup), SINGLE_RUN, baseline=GUARDED)
+    result = run_gate(build_plan_without(steps.Backup), SINGLE_RUN, baseline=GUARDED)
     assert (result.verdict, result.failures, result.regressions) == (FAILED, (), ())
     assert {finding.rule for finding in result.errors} == {"BACKUP-LATE"}
     reports = [
@@ -71,7 +71,7 @@ def test_dropped_backups_fail_and_appear_in_every_format() -> None:
 @pytest.mark.slow
 def test_failing_procedure_inherits_failures_of_its_copy() -> None:
     subject, copy = (build_plan_without(steps.ResumeRollout) for _ in range(2))
-    result = gate_plan(subject, SINGLE_RUN, baseline=copy)
+    result = run_gate(subject, SINGLE_RUN, baseline=copy)
     assert (bool(result.inherited_failures), result.failures) == (True, ())
     assert (result.regressions, result.step_changes) == ((), ())
     assert result.compared_runs == result.stages[0].total_runs
@@ -81,7 +81,7 @@ def test_failing_procedure_inherits_failures_of_its_copy() -> None:
 def test_baseline_that_applies_to_no_cluster_is_rejected() -> None:
     (five_members,) = built_in_subjects("guarded:remove", (5,))
     with pytest.raises(BadInput, match=r"plan\.json"):
-        gate_plan(five_members, SINGLE_RUN, baseline=build_plan_without(steps.Backup))
+        run_gate(five_members, SINGLE_RUN, baseline=build_plan_without(steps.Backup))
 
 
 @pytest.mark.slow
@@ -113,11 +113,11 @@ def test_plan_can_be_compared_with_runbook_and_vice_versa() -> None:
 def test_procedures_share_one_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     timeouts = []
 
-    def record_timeout(subject: Subject, settings: GateSettings, *_: object) -> GateResult:
+    def record_timeout(subject: Subject, settings: GateSettings, *_: object, **__: object) -> GateResult:
         timeouts.append((settings.budget, settings.started_at))
         return stage_runner.StageRunner((), settings, lambda *_: None, 0.0).result(subject, "")
 
-    monkeypatch.setattr(engine, "gate_plan", record_timeout)
+    monkeypatch.setattr(engine, "run_gate", record_timeout)
     ovnswap("gate", "guarded", "--time-budget", "90s")
     assert timeouts == [(90.0, timeouts[0][1])] * 3
     ovnswap("gate", "guarded:add")

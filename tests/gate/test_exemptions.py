@@ -10,11 +10,10 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import run_gate
 from harness.gate.exemptions import PlanExemptions
 from harness.gate.result import is_failed_run
-from harness.gate.script_evaluation import summarize_script_run
 from harness.gate.script_exemptions import ScriptExemptions
-from harness.gate.script_stages import gate_program
 from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.gate.stages import select_applicable_clusters
 from harness.gate.subject import Subject, built_in_subjects
@@ -97,7 +96,7 @@ def test_script_failure_is_exempt_only_if_fault_causes_it_without_script() -> No
     stop_all, read_only = (Script(Path("a.sh"), data=text) for text in (data, b"#!/bin/bash\nkubectl get nodes\n"))
     for script, fault, is_exempt in ((stop_all, "crash", False), (read_only, "wipe", True)):
         case = build_script_case(f"0:before:{fault}@{SECOND}")
-        run = summarize_script_run(case, script.run(case))
+        run = script.run(case).summary(case)
         assert run.has_failed
         assert bool(ScriptExemptions(never)("faults", run)) is is_exempt
 
@@ -118,7 +117,5 @@ def test_gate_fails_program_that_keeps_old_files_of_new_node(tmp_path: Path) -> 
     text = (RUNBOOKS_DIR / "operators/replace.zh.md").read_text(encoding="utf-8")
     (path := tmp_path / "replace.md").write_text(text.replace("ssh sh-m4 rm", "ssh sh-m4 ls"), encoding="utf-8")
     subject = Subject.program(str(path), path.read_bytes(), THREE_MEMBERS, ())
-    result = gate_program(
-        replace(subject, max_stall=90), replace(SINGLE_RUN, runs=12)
-    )  # The runbook can also stall sb.
+    result = run_gate(replace(subject, max_stall=90), replace(SINGLE_RUN, runs=12))  # The runbook can also stall sb.
     assert [bool(failure.variant.node_with_old_files) for failure in result.failures] == [True]

@@ -18,7 +18,7 @@ from harness.errors import ExitCode
 from harness.executors import create
 from harness.export import commands, markdown, script
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.subject import subjects_from_file
 from harness.procedures import guarded
 from tests.support.cli import OLD_NODE, SIM, error_message, ovnswap
@@ -145,7 +145,7 @@ def test_runbook_is_gated_on_releases_with_its_deletion_order(minor: int, is_tes
         view = lab.view()
         plan = guarded.remove(view, OLD_NODE)
     (subject,) = subjects_from_file(markdown.render_runbook(plan, plan.forecast(view), view).encode(), "plan.md")
-    variants = gate_plan(subject, replace(SINGLE_RUN, profiles=VERSION_PROFILES)).variants
+    variants = run_gate(subject, replace(SINGLE_RUN, profiles=VERSION_PROFILES)).variants
     assert {variant.versions.kubernetes == (1, 20) for variant in variants} == {is_tested_on_1_20}
 
 

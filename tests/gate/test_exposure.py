@@ -12,7 +12,7 @@ from ci.pinned import V1_13_15, V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.gate import scripts
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.report.github import format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.text import format_gate_report
@@ -70,7 +70,7 @@ def test_first_round_includes_every_step_that_lowers_tolerance_on_any_cluster() 
 @pytest.mark.slow
 def test_gate_reports_exposure_of_plan_without_failing_it() -> None:
     (subject,) = built_in_subjects("guarded:replace")
-    result = gate_plan(subject, GateSettings(budget=None, runs=5, profiles=VERSION_PROFILES[:1], max_real_replays=0))
+    result = run_gate(subject, GateSettings(budget=None, runs=5, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     (exposure,) = gate_data([result])["subjects"][0]["exposure"]
     assert (exposure["members"], exposure["sufficientMembers"]) == (3, 5)
     assert exposure["seconds"] > 0

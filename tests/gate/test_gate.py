@@ -25,7 +25,7 @@ from harness.gate.cluster_matrix import (
     cluster_variants,
     find_target_node,
 )
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.exemptions import find_single_fault_exemption
 from harness.gate.report.github import TRUNCATION_NOTE, format_annotations, format_job_summary
 from harness.gate.report.json_data import gate_data
@@ -33,7 +33,6 @@ from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_failure_headline, format_gate_report, format_replay_command
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
-from harness.gate.script_stages import gate_runbook
 from harness.gate.settings import GateSettings
 from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal import single_run
@@ -59,13 +58,13 @@ pytestmark = pytest.mark.slow
 def caught() -> GateResult:
     """Return the gate's result for a runbook that kicks before updating NODE_IPS, on Kube-OVN v1.15.9."""
     versions = replace(VERSION_PROFILES[0], kube_ovn="v1.15.9")
-    return gate_runbook(upstream(), GateSettings(budget=None, runs=2, max_real_replays=0, profiles=(versions,)))
+    return run_gate(upstream(), GateSettings(budget=None, runs=2, max_real_replays=0, profiles=(versions,)))
 
 
 @pytest.fixture(scope="module")
 def passed() -> GateResult:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    return gate_plan(subject, GateSettings(budget=None, runs=6, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    return run_gate(subject, GateSettings(budget=None, runs=6, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
 
 
 # -- Cluster variants -------------------------------------------------------------------------------------------------
@@ -140,7 +139,7 @@ def test_gate_treats_unmodified_exported_runbook_as_its_builtin_procedure() -> N
     requests = {subject.case(variant).request for variant in variants}
     assert {entry.node for entry in requests} > {OLD_NODE}, "each role must target a different node"
     assert all(entry.given is None for entry in requests), "the procedure must be replanned after an interruption"
-    assert gate_plan(subject, replace(SINGLE_RUN, profiles=(V1_13_OVS_3_1,))).verdict == PASSED
+    assert run_gate(subject, replace(SINGLE_RUN, profiles=(V1_13_OVS_3_1,))).verdict == PASSED
 
 
 def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() -> None:
@@ -149,7 +148,7 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
     dropped = [head, *(part for part in sections if "Remove" not in part or '"database": "sb"' not in part)]
     assert len(dropped) == len(sections)
     (subject,) = subjects_from_file("".join(dropped).encode(), "plan.md")
-    result = gate_plan(subject, SINGLE_RUN)
+    result = run_gate(subject, SINGLE_RUN)
     assert subject.case(result.variants[0]).request.given is not None
     assert result.verdict == FAILED
     levels = {entry.rule: entry.level for entry in result.findings}
@@ -160,7 +159,7 @@ def test_gate_runs_remaining_steps_and_fails_if_exported_runbook_lacks_kick() ->
 def test_documented_removal_fails_gate() -> None:
     subjects = subjects_from_file(build_page("english.md").encode(), "page.md")
     assert [subject.verb for subject in subjects] == ["remove", "add"]
-    result = gate_runbook(subjects[0], replace(SINGLE_RUN, runs=2))
+    result = run_gate(subjects[0], replace(SINGLE_RUN, runs=2))
     assert result.verdict == FAILED
     assert {"KICK-HEALTH", "SCALE-EARLY", "STALL"} <= {entry.rule for entry in result.findings}
     assert result.failures[0].verdict.value == "unsafe"
@@ -170,12 +169,12 @@ def test_line_that_cannot_be_simulated_prevents_pass() -> None:
     """Only the commands before that line run, so the verdict is inconclusive unless there is a definite error."""
     careful = ADD_RUNBOOK.replace("kubectl label", "kubectl apply -f extras.yaml\nkubectl label")
     (subject,) = subjects_from_file(careful.encode(), "a.md")
-    result = gate_runbook(subject, SINGLE_RUN)
+    result = run_gate(subject, SINGLE_RUN)
     assert (result.verdict, result.failures) == (INCONCLUSIVE, ())
     assert f"a.md:{subject.first_untestable_line}" in result.inconclusive_reason
     late = UPSTREAM + "\n```\nkubectl -n dev scale deploy ovn-central --replicas=2\n```\n"
     (subject,) = subjects_from_file(late.replace("wait pod", "wait -n prod pod").encode(), "a.md", sizes=(3,))
-    result = gate_runbook(subject, SINGLE_RUN)
+    result = run_gate(subject, SINGLE_RUN)
     assert result.verdict == FAILED
     assert "WILL-FAIL" in {entry.rule for entry in result.errors}
 
@@ -185,7 +184,7 @@ def test_script_with_literal_addresses_runs_only_on_inferred_cluster() -> None:
     assert subject.is_cluster_specific
     assert subject.node == OLD_NODE, "the target is the node that the script's NODE_IPS omits"
     assert {variant.members for variant in subject.select_clusters()} == {3}
-    assert gate_runbook(subject, SINGLE_RUN).verdict == FAILED
+    assert run_gate(subject, SINGLE_RUN).verdict == FAILED
 
 
 def test_regression_against_baseline_fails_gate(passed: GateResult) -> None:
@@ -200,7 +199,7 @@ def test_empty_result_does_not_pass(passed: GateResult) -> None:
 def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.runner.evaluation.MAX_STALL_SECONDS", 0.5)
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
+    result = run_gate(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     run = result.failures[0].shortest_run
     assert (result.verdict, run.violations[0].invariant, run.case.planned_faults) == (FAILED, "L2", ())
     assert f"next: {format_replay_command(result, run.case)}" in format_gate_report([result])
@@ -233,7 +232,7 @@ def test_all_output_formats_agree(caught: GateResult, passed: GateResult) -> Non
 
 def test_gate_explains_quorum_loss_of_script_with_its_lines() -> None:
     (subject,) = subjects_from_file(SCRIPT.encode(), "change.sh", sizes=(3,))
-    result = gate_runbook(subject, SINGLE_RUN)
+    result = run_gate(subject, SINGLE_RUN)
     explanation = result.failures[0].shortest_run.explanation
     assert any(event.text.startswith("line 11: ") for event in explanation.events)
     assert "ReplicaSet" in explanation.events[-1].text
@@ -372,7 +371,7 @@ def test_replay_command_fails_if_script_stalls_writes() -> None:
 
 def test_gate_names_ovs_bug_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("harness.gate.engine.explain_ovs_bug", lambda *_: "a known bug")
-    result = gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
+    result = run_gate(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
     assert "a known bug" in "\n".join(format_gate_report([result]))
     assert gate_data([result])["subjects"][0]["stories"][0]["ovsBug"] == "a known bug"
 
@@ -391,11 +390,12 @@ def test_force_color_does_not_enable_cursor_movement() -> None:
     assert "\x1b[?25l" not in result.stderr
 
 
-@pytest.mark.parametrize("gate", [gate_plan, gate_runbook])
-def test_gate_reports_other_release_on_which_procedure_is_skipped(gate) -> None:
+@pytest.mark.parametrize("is_plan", [True, False], ids=["plan", "document"])
+def test_gate_reports_other_release_on_which_procedure_is_skipped(monkeypatch, is_plan) -> None:
     (subject,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "repair-file.sh").read_bytes(), "repair-file.sh")
     others = tuple(replace(V1_13_OVS_3_1, kube_ovn=release) for release in ("v1.15.9", "v1.14.41"))
     settings = GateSettings(budget=None, runs=1, max_real_replays=0, profiles=(V1_13_OVS_3_1,))
-    result = gate(subject, replace(settings, other_profiles=others))
+    monkeypatch.setattr(type(subject), "is_plan", is_plan)
+    result = run_gate(subject, replace(settings, other_profiles=others))
     assert [variant.versions for variant, _ in result.skipped_variants if variant.versions in others] == [others[0]]
     assert [run.versions for run in result.other_releases] == [others[1]]

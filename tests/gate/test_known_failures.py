@@ -10,9 +10,8 @@ import pytest
 from harness.errors import BadInput
 from harness.gate import corpus_stage
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.result import PASSED
-from harness.gate.script_stages import gate_runbook
 from harness.gate.settings import GateSettings
 from harness.gate.subject import built_in_subjects, subjects_from_file
 from harness.rehearsal import corpus
@@ -95,7 +94,7 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
     names = ("two-of-five-alive", "chart-puts-node-ips-back", "disk-full")
     known = tuple(corpus.read(DIRECTORY / f"{name}.json") for name in names)
     (script,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "out-of-five.sh").read_bytes(), "out.sh")
-    result = gate_runbook(script, replace(SINGLE_RUN, corpus=known))
+    result = run_gate(script, replace(SINGLE_RUN, corpus=known))
     assert ([variant.known_failure for variant in result.variants if variant.known_failure], result.verdict) == (
         ["two-of-five-alive"],
         PASSED,
@@ -106,7 +105,7 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
 def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
     entry = corpus.read(DIRECTORY / "last-member-kicked.json")
     (subject,) = built_in_subjects("guarded:remove")
-    result = gate_plan(subject, replace(SINGLE_RUN, runs=8, corpus=(entry,)))
+    result = run_gate(subject, replace(SINGLE_RUN, runs=8, corpus=(entry,)))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
     assert (stage.total_runs, stage.failed_runs, result.verdict) == (1, 0, PASSED)
 
@@ -114,7 +113,7 @@ def test_refused_plan_counts_as_pass_in_known_failure_scenario() -> None:
 @pytest.mark.slow
 def test_stage_suggests_corpus_option_if_corpus_is_missing() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    result = run_gate(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
     assert stage.total_runs == 0
     assert mentions(stage.description, "--corpus DIR")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.report.page import gate_page
 from harness.gate.report.text import format_gate_report
 from harness.gate.result import GateResult, StageResult, compute_metrics
@@ -31,7 +31,7 @@ def test_stage_table_accounts_for_every_run_in_verdict() -> None:
 
 @pytest.mark.slow
 def test_reports_count_only_clusters_that_had_run() -> None:
-    result = gate_plan(Subject("guarded:remove", "remove", "guarded"), GateSettings(runs=1, jobs=1, max_real_replays=0))
+    result = run_gate(Subject("guarded:remove", "remove", "guarded"), GateSettings(runs=1, jobs=1, max_real_replays=0))
     runs = sum(stage.total_runs for stage in result.stages)
     assert 1 <= result.tested_variant_count <= runs < len(result.variants)
     facts = dict(gate_page([result]).facts)

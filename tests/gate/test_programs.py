@@ -22,7 +22,7 @@ from harness.emulator.kube.requests import RecordedRequest
 from harness.emulator.sandbox import bubblewrap
 from harness.emulator.sandbox.unsupported import assess_unsupported
 from harness.errors import BadInput
-from harness.gate import script_stages
+from harness.gate import engine
 from harness.gate.result import GateResult, StageResult, compute_metrics
 from harness.gate.script_lint import check_missing_timeout
 from harness.gate.settings import GateSettings
@@ -491,7 +491,7 @@ def test_immediately_interrupted_program_is_inconclusive(tmp_path: Path) -> None
     subject = Subject(
         path, "run", "script", path, 1, DELETE_LOOP_SCRIPT.encode(), base=ClusterSpec(spares=1, versions=V1_13_OVS_3_1)
     )
-    subject_result = script_stages.gate_program(subject, GateSettings(should_stop=lambda: True))
+    subject_result = engine.run_gate(subject, GateSettings(should_stop=lambda: True))
     assert (subject_result.failures, subject_result.verdict) == ((), "nothing")
     assert subject_result.incomplete_reason.startswith("interrupted")
 

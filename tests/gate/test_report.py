@@ -15,12 +15,11 @@ from harness.cluster.runs.recording import MarkKind
 from harness.cluster.spec import ClusterSpec
 from harness.export.markdown import render_runbook
 from harness.gate.cluster_matrix import VERSION_PROFILES
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.report.github import format_annotations
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
 from harness.gate.result import GateResult
-from harness.gate.script_stages import gate_runbook
 from harness.gate.subject import subjects_from_file
 from harness.report.page import render
 from harness.runbooks.lint.report import build_sarif
@@ -31,7 +30,7 @@ from tests.support.html_page import Reader
 @pytest.fixture(scope="module")
 def failed() -> GateResult:
     """Return the result for a runbook that loses quorum without any fault."""
-    return gate_runbook(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
+    return run_gate(upstream(), replace(SINGLE_RUN, profiles=(replace(VERSION_PROFILES[0], kube_ovn="v1.15.9"),)))
 
 
 @pytest.mark.slow
@@ -106,7 +105,7 @@ def test_report_lists_failed_run_first_and_uses_addresses_from_runbook() -> None
     plan = procedures.guarded.remove(view, "db-b")
     sections = re.split(r"(?m)^(?=## )", render_runbook(plan, plan.forecast(view), view))
     document = "".join(section for section in sections if not re.match(r"## \d+\. remove \S+ from sb", section))
-    result = gate_plan(subjects_from_file(document.encode(), "plan.md")[0], SINGLE_RUN)
+    result = run_gate(subjects_from_file(document.encode(), "plan.md")[0], SINGLE_RUN)
 
     symptom, *others = format_annotations([result])
     assert any(line.startswith("::warning") and "ONE-DATABASE" in line for line in others)

@@ -9,8 +9,8 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
+from harness.gate.engine import run_gate
 from harness.gate.report.json_data import gate_data
-from harness.gate.script_stages import gate_program
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
 from harness.rehearsal.faults.initial import OLD_FILES
@@ -141,6 +141,6 @@ def test_gate_reports_untested_hazards_only_if_cluster_starts_with_fault(has_fau
     spec = replace(spec, begin=((OLD_FILES, new_node),) if has_fault else ())
     (tmp_path / "change.sh").write_text(ADD)
     subject = Subject.program("change.sh", ADD.encode(), spec, (new_node,))
-    result = gate_program(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=(spec.versions,)))
+    result = run_gate(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=(spec.versions,)))
     assert any(variant.hazard for variant in result.tested_variants) is not has_fault
     assert bool(gate_data([result])["subjects"][0]["untestedHazards"]) is has_fault

@@ -15,7 +15,7 @@ from ci.pinned import V1_13_OVS_3_1
 from harness.cluster import Database
 from harness.cluster.spec import TODAY
 from harness.gate.baselines.compare import list_regressions
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.releases import describe_tested_releases, find_untested_branches
 from harness.gate.report.text import format_metrics_line, verdict_line
 from harness.gate.result import PASSED, compute_metrics
@@ -113,7 +113,7 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
 @pytest.mark.slow
 def test_result_names_tested_release_and_compares_whole_stall() -> None:
     (subject,) = built_in_subjects("guarded:remove", (3,))
-    result = gate_plan(subject, SINGLE_RUN)
+    result = run_gate(subject, SINGLE_RUN)
     assert (result.verdict, result.tested_releases) == (PASSED, (TODAY.kube_ovn,))
     assert f"Kube-OVN {TODAY.kube_ovn}" in verdict_line(result)
 

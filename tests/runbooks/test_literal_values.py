@@ -10,9 +10,9 @@ import pytest
 from ci.pinned import V1_13_OVS_3_1, V1_16_2
 from harness import executors
 from harness.gate.cluster_matrix import VERSION_PROFILES
+from harness.gate.engine import run_gate
 from harness.gate.exemptions import find_single_fault_exemption
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, group_failures
-from harness.gate.script_stages import gate_runbook
 from harness.gate.settings import GateSettings
 from harness.gate.stages import partition_clusters
 from harness.gate.subject import subjects_from_file
@@ -80,7 +80,7 @@ def test_lint_reports_exactly_expected_errors(name: str) -> None:
 @pytest.mark.parametrize("name", EXPECTED_ERRORS)
 def test_gate_runs_runbook_on_inferred_cluster(name: str) -> None:
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
-    result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    result = run_gate(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert subject.is_cluster_specific is (name != "applied.md"), (
         "applied.md names only one node, which does not define a cluster"
     )
@@ -105,7 +105,7 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
     (subject,) = subjects_from_file((RUNBOOKS / name).read_bytes(), name)
     # Neither addition moves the leader of nb off the new node, so the limit must allow the shorter stall of sb.
     subject = replace(subject, max_stall=55.0)
-    result = gate_runbook(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
+    result = run_gate(subject, GateSettings(budget=None, runs=1, max_real_replays=0, profiles=VERSION_PROFILES[:1]))
     assert result.verdict == verdict, result.reasons
     assert [why in failure.description for failure in result.failures] == [True] * bool(why)
     assert not result.errors
@@ -115,7 +115,7 @@ def test_gate_fails_runbook_only_if_clients_cannot_reach_new_leader(name: str, v
 def test_gate_runs_repair_script_past_its_precondition_check() -> None:
     """The script removes a file without waiting for its kick to commit, which a fault at its fourth change reveals."""
     (subject,) = subjects_from_file((RUNBOOKS / "repair-file.sh").read_bytes(), "repair-file.sh")
-    result = gate_runbook(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=(V1_13_OVS_3_1,)))
+    result = run_gate(subject, GateSettings(budget=None, runs=8, max_real_replays=0, profiles=(V1_13_OVS_3_1,)))
     assert result.execution_method.startswith(INTERPRETED)
     assert numbers_in(result.execution_method) == [5]
     with_fault = [failure.shortest_run for failure in result.failures if failure.stages == ("faults",)]

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from harness.gate import script_stages, scripts
+from harness.gate import script_driver, scripts
 from harness.rehearsal.faults.catalogue import FAULTS
 
 
@@ -20,6 +20,6 @@ def use_default_faults(names: Sequence[str]) -> Iterator[None]:
     with (
         patch.dict(FAULTS, {name: FAULTS[name] for name in names}, clear=True),
         patch.object(scripts, "FAULTS", for_scripts),
-        patch.object(script_stages, "FAULTS", for_scripts),
+        patch.object(script_driver, "FAULTS", for_scripts),
     ):
         yield

@@ -144,25 +144,23 @@ def _identify_problem(problem: Reason, run: RunSummary) -> tuple[str, str]:
     return classify_problem(problem) or ("", normalize_reason(str(problem), run.case.spec.node_names()))
 
 
-def compare_steps_by_cluster(
-    subject: Subject, baseline: Subject, variants: Sequence[ClusterVariant]
-) -> dict[ClusterVariant, StepChanges]:
+def compare_steps_by_cluster(subject: Subject, baseline: Subject, variants: Sequence[ClusterVariant]) -> StepChanges:
     """Compare the steps on each cluster in ``variants`` that the baseline applies to.
 
     Raise :class:`UnusableBaseline` if there is no such cluster.
     """
-    changes, errors = dict[ClusterVariant, StepChanges](), list[str]()
+    changes, errors = list[StepChanges](), list[str]()
     for variant in variants:
         try:
-            changes[variant] = compare_steps(subject, baseline, variant)
+            changes.append(compare_steps(subject, baseline, variant))
         except BadInput as error:
             errors.append(f"on {variant.description}: {error.seen}")
     if errors and not changes:
         raise UnusableBaseline.because(baseline, errors[0])
-    return changes
+    return _merge_step_changes(changes)
 
 
-def merge_step_changes(changes: Iterable[StepChanges]) -> StepChanges:
+def _merge_step_changes(changes: Iterable[StepChanges]) -> StepChanges:
     """Return the first difference in ``changes``, and each lint rule's findings from the first cluster that has any.
 
     Most edits appear on every cluster, with other node names and step numbers, and are to be reported only once.

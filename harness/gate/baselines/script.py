@@ -21,7 +21,6 @@ from harness.gate.baselines.command_changes import compare_commands
 from harness.gate.baselines.runner import BaseRunner, Placements, is_script_case
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.branches import check_branches
-from harness.gate.script_evaluation import summarize_script_run
 from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab, require_changes, require_lab_dependencies
 from harness.gate.subject import KUBECTL_SECONDS, Subject, UnusableBaseline
 from harness.rehearsal.case import Case, PlannedFault
@@ -102,11 +101,11 @@ class ScriptBaseline(BaseRunner):
     def _run(self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> Iterator[RunSummary]:
         known = self._fault_free_runs
         missing = [case for case in cases if case not in known]
-        yield from (summarize_script_run(case, known[case]) for case in cases if case in known)
+        yield from (known[case].summary(case) for case in cases if case in known)
         for case, run in campaign(self._script.run, missing, jobs, should_stop):
             if run is not None and not run.stopped:
                 self._remember(case, run)
-                yield summarize_script_run(case, run)
+                yield run.summary(case)
 
     def _run_without_faults(self, own: Case, should_stop: Callable[[], bool]) -> ScriptRun:
         run = self._fault_free_runs.get(own) or self._script.run(own, should_stop)

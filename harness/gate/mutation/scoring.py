@@ -22,7 +22,7 @@ from harness.cluster.procedure_names import PlanVerb
 from harness.emulator.stubs import Stub, get_stubs, use_stubs
 from harness.errors import BadInput, ExitCode, OvnswapError
 from harness.gate.baselines.step_changes import compare_steps
-from harness.gate.engine import gate_plan
+from harness.gate.engine import run_gate
 from harness.gate.lint_findings import demote_guesses
 from harness.gate.mutation.mutants import (
     MutantCluster,
@@ -257,7 +257,7 @@ class _MutantGate:
     def prepare(cls, subject: Subject, settings: GateSettings, baseline: Subject | None, run_limit: int) -> _MutantGate:
         clusters, limited = mutant_clusters(subject), limit_settings(settings, run_limit)
         unmutated = build_original_subject(subject, clusters[0])
-        result = gate_plan(unmutated, replace(limited, jobs=settings.jobs), baseline=baseline)
+        result = run_gate(unmutated, replace(limited, jobs=settings.jobs), baseline=baseline)
         if settings.jobs > 1:  # The caller's stop condition cannot be sent to a worker process.
             limited = replace(limited, should_stop=worker_pool.is_cancelled)
         return cls(subject, clusters, limited, baseline, GateVerdict.from_result(result))
@@ -360,7 +360,7 @@ def gate_mutant(
         linted = GateVerdict(_count_failing_findings(_lint(mutant, settings, baseline), settings))
         if linted.reasons - original.reasons:
             return linted
-        return GateVerdict.from_result(gate_plan(mutant, settings, baseline=baseline))
+        return GateVerdict.from_result(run_gate(mutant, settings, baseline=baseline))
     except OvnswapError as error:
         return GateVerdict(Counter([(RUN, f"error: {error.seen}")] if error.exit_code is ExitCode.FAILED else []))
 

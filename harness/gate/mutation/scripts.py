@@ -12,6 +12,7 @@ from pathlib import Path
 from harness.emulator.stubs import use_stubs
 from harness.errors import BadInput
 from harness.gate.bash_check import is_sandbox_required
+from harness.gate.engine import run_gate
 from harness.gate.mutation.runs import EQUIVALENT, MutantResult
 from harness.gate.mutation.scoring import (
     GateVerdict,
@@ -21,7 +22,6 @@ from harness.gate.mutation.scoring import (
     limit_settings,
     sample_mutants,
 )
-from harness.gate.script_stages import gate_program
 from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab
 from harness.gate.settings import GateSettings
 from harness.gate.subject import Subject
@@ -77,7 +77,7 @@ def score_script_mutants(
         )
     ]
     limited = limit_settings(replace(settings, should_stop=is_expired), _RUN_LIMIT)
-    result = gate_program(subject, replace(limited, jobs=settings.jobs))
+    result = run_gate(subject, replace(limited, jobs=settings.jobs))
     original = GateVerdict.from_result(result)
     # A run in the sandbox is slow, so check the mutants only if the interpreter is wrong about the original.
     limited = replace(limited, checks_against_bash=is_sandbox_required(result.bash_check))
@@ -99,7 +99,7 @@ def _evaluate_mutant(
         return MutantResult(name, EQUIVALENT, "the mutant has a syntax error and cannot run", 1, case)
     try:
         with use_stubs(subject.stubs):
-            verdict = GateVerdict.from_result(gate_program(replace(subject, data=data), settings))
+            verdict = GateVerdict.from_result(run_gate(replace(subject, data=data), settings))
     except BadInput:  # The gate rejects a program that changes nothing as invalid input, which is not a failed verdict.
         verdict = GateVerdict(Counter(), 1)
     return None if settings.should_stop() else MutantResult(name, *verdict.classify(original), verdict.runs, case)

@@ -12,7 +12,6 @@ from harness.errors import ExitCode
 from harness.gate.gaps import advise_without_stub, describe_unsupported
 from harness.gate.script_evaluation import (
     explain_script_failure,
-    summarize_script_run,
 )
 from harness.gate.scripts import Script
 from harness.procedures.plan import API_VERSION
@@ -37,7 +36,7 @@ _OUTPUT_LINES = 10
 def run_script_once(script: Script, case: Case, replay_arguments: ReplayArguments, form: str) -> tuple[str, ExitCode]:
     """Run ``case`` once, and return the formatted event log and the exit code."""
     result = script.run(case, never)
-    summary = add_impact_events(summarize_script_run(case, result), result.judged.history, result.pod_stops)
+    summary = add_impact_events(result.summary(case), result.judged.history, result.pod_stops)
     summary = replace(summary, skipped_command=result.describe_skipped_command(str(script.path)))
     code = ExitCode.INCONCLUSIVE if summary.is_inconclusive else ExitCode.OK
     if summary.reasons:
