@@ -139,7 +139,7 @@ def check_sample(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[Sa
     def check(sample: Sample, possible_edits: tuple[str, ...]) -> None:
         edits = set(choices.sample(possible_edits, choices.randint(1, len(possible_edits))))
         repository = open_pull_request(tmp_path, sample, edits, choices)
-        process = repository.run_script(*SHORT[2:] if sample.function else SHORT)
+        process = repository.run_gate(*SHORT[2:] if sample.function else SHORT)
         context = f"after {sorted(edits)}:\n{process.stdout}{process.stderr}"
         results = repository.read_results()
         assert results, context
