@@ -20,10 +20,9 @@ from harness.cli.options.gate import GateOptions, OptionResolver
 from harness.cli.options.procedure import check_not_file_reference
 from harness.cli.options.stubs import load_stubs
 from harness.cli.output import PROGRESS_INTERVAL, print_message, status_line
-from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.emulator.stubs import Stub, use_stubs
 from harness.errors import BadInput, parsing_file
-from harness.gate import engine, stage_runner
+from harness.gate import engine
 from harness.gate.baselines.approvals import PullRequestApproval
 from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
 from harness.gate.baselines.compare import list_tested_sizes
@@ -34,6 +33,7 @@ from harness.gate.exports import reject_unreadable_export
 from harness.gate.locations import point_to_edits
 from harness.gate.result import GateResult
 from harness.gate.settings import GateSettings
+from harness.gate.stage_runner import build_empty_result
 from harness.gate.subject import (
     OPERATIONS_BY_PROCEDURE,
     Subject,
@@ -44,13 +44,11 @@ from harness.gate.subject import (
     subject_from_saved_plan,
     subjects_from_file,
 )
-from harness.procedures.custom.own_steps import list_commands
 from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import is_python_procedure, load
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.single_run import RunSummary
 from harness.report.rehearsal.brief import format_first_failure
-from harness.runbooks import reader
 from harness.runbooks.formats.exported_plans import is_export
 from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
 from harness.runbooks.runbook import ReadFailure
@@ -116,8 +114,8 @@ class GateInput:
         self, program: Subject, error: BadInput, settings: GateSettings, baseline: GateInput | None
     ) -> list[GateResult]:
         """Gate a file whose first run as a whole raised ``error``. Raise an error if there is no other method."""
+        from harness.gate.script_driver import gate_idle_program, report_untested_program
         from harness.gate.script_evaluation import OnlySkippedChanges
-        from harness.gate.script_stages import gate_idle_program, report_untested_program
 
         is_document = not is_program(program.file)
         if self.parse_error is not None and not is_document:
@@ -154,7 +152,7 @@ def _run_parsed(subject: Subject, settings: GateSettings, baseline: GateInput | 
     except BadInput as error:
         if subject.is_plan or isinstance(error, UnusableBaseline):
             raise
-        no_runs = stage_runner.StageRunner((), settings, lambda *_: None, settings.clock()).result(subject, "")
+        no_runs = build_empty_result(subject, settings, settings.clock())
         findings = tuple(subject.findings(subject.select_clusters(settings.profiles)[0]))
         return replace(no_runs, findings=findings, not_run_reason=str(error))
 
@@ -299,7 +297,7 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
         try:
             result = _run_with_progress(subject, replace(settings, on_first_failure=announce_failure), baseline)
         except Stuck as stuck:
-            no_runs = stage_runner.StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+            no_runs = build_empty_result(subject, settings, started_at)
             return replace(no_runs, has_missing_runs=True, incomplete_reason=f"the time budget ran out, and {stuck}")
     return result if baseline is None else point_to_edits(result, baseline)
 
@@ -318,29 +316,12 @@ def _run_with_progress(subject: Subject, settings: GateSettings, baseline: Subje
                 last_report = now
                 print_message(message)
 
-        if subject.is_plan:
-            result = engine.gate_plan(subject, settings, report_progress, baseline)
-            if not result.variants:
-                return result
-            plan, _ = result.subject.plan(result.variants[0])
-            return replace(result, command_step_count=len(list_commands(plan)))
-        from harness.gate import script_stages
-
-        if subject.verb == PlanVerb.RECOVER:
-            subject, baseline = _to_recovery_script(subject), baseline and _to_recovery_script(baseline)
-        run = script_stages.gate_program if subject.procedure == ProcedureName.SCRIPT else script_stages.gate_runbook
-        return run(subject, settings, report_progress, print_message, baseline)
+        return engine.run_gate(subject, settings, report_progress, baseline, notify=print_message)
 
 
 def _format_start_line(subjects: Sequence[Subject], settings: GateSettings) -> str:
     limit = f", limited to {count_noun(settings.runs, 'run')}" if settings.runs else ""
     return f"gating {', '.join(subject.label for subject in subjects)}: {settings.depth} depth{limit}"
-
-
-def _to_recovery_script(subject: Subject) -> Subject:
-    """Return a recovery runbook as a script, because no plan step can express the rebuilding of a database."""
-    part = reader.extract_procedure(subject.data, subject.file, subject.verb)
-    return replace(subject, procedure=ProcedureName.SCRIPT, data=part, first_untestable_line=0)
 
 
 @dataclass(frozen=True, slots=True)
