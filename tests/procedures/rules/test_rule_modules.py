@@ -52,6 +52,8 @@ def test_steps_of_rule_are_those_that_list_its_guards() -> None:
     differences = {rule_id: found ^ set(RULES_BY_ID[rule_id].steps) for rule_id, found in listed.items()}
     # These two steps check the label later: one before each of its restarts, and one as its completion condition.
     assert differences.pop("NODE-LABELED") == {steps.KeepPodForLast, steps.ConfirmEnd}
+    # The health of all members is this step's completion condition.
+    assert differences.pop("OTHERS-HEALTHY") == {steps.AwaitVoter}
     assert not any(differences.values())
 
 
