@@ -7,6 +7,7 @@ import json
 import os
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -241,6 +242,18 @@ def can_redraw(console: Console) -> bool:
         return console.file.isatty() and console.is_terminal and not console.is_dumb_terminal
     except ValueError:  # The stream is closed.
         return False
+
+
+class ProgressPrinter:
+    """A function that prints a progress message, unless it has printed one in the last :data:`PROGRESS_INTERVAL`."""
+
+    def __init__(self) -> None:
+        self._printed_at = time.monotonic()
+
+    def __call__(self, message: str) -> None:
+        if time.monotonic() - self._printed_at >= PROGRESS_INTERVAL:
+            self._printed_at = time.monotonic()
+            print_message(message)
 
 
 @contextlib.contextmanager

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
@@ -11,7 +10,7 @@ from pathlib import Path
 
 from harness.cli.options.values import OptionGroup
 from harness.cli.output import (
-    PROGRESS_INTERVAL,
+    ProgressPrinter,
     can_redraw,
     make_directory,
     print_message,
@@ -184,6 +183,7 @@ class _TerminalListener(ProgressListener):
     """
 
     def __init__(self, ends: float | None) -> None:
+        super().__init__()
         self._deadline = ends
 
     def say(self, description: str) -> None:
@@ -192,20 +192,19 @@ class _TerminalListener(ProgressListener):
     @contextmanager
     def track_runs(self, runs: int, fault_step_combinations: int) -> Iterator[ProgressCallback]:
         console = progress_console()
-        last_report, time_left = time.monotonic(), TimeLeft(runs, self._deadline)
+        print_progress, time_left = ProgressPrinter(), TimeLeft(runs, self._deadline)
         has_failed = False
         with RehearsalLive(console if can_redraw(console) else None, runs, fault_step_combinations) as live:
 
             def show(tally: RehearsalTally, seconds: float) -> None:
-                nonlocal last_report, has_failed
+                nonlocal has_failed
                 if not has_failed and tally.failed_runs:
                     has_failed = True
                     print_message(format_first_failure(tally.runs, tally.failures[0].shortest_run))
                 time_left.update(tally.runs, seconds)
                 live.show(tally, seconds, time_left.text)
-                if not live.is_enabled and time.monotonic() - last_report >= PROGRESS_INTERVAL:
-                    last_report = time.monotonic()
-                    print_message(progress_line(tally, runs, fault_step_combinations, seconds, time_left.text))
+                if not live.is_enabled:
+                    print_progress(progress_line(tally, runs, fault_step_combinations, seconds, time_left.text))
 
             yield show
 

@@ -6,7 +6,7 @@ control run does too.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cache
 
@@ -35,9 +35,11 @@ _WAITING_PLAN = replace(READ_ONLY_PLAN, steps=(*READ_ONLY_PLAN.steps, Sleep(sing
 """The plan of a control run with two faults. It waits, so that a crashed server is not mistaken for a lost one."""
 
 
-def find_pair_exemption(stage: str, run: RunSummary) -> str:
-    """Exempt a run that two faults left stuck but with quorum. This is the only rule that needs no control run."""
-    return PAIR_NEEDS_REPAIR if is_stuck_pair(stage, run) and not run.ends_without_quorum else ""
+def find_pair_exemption(run: RunSummary, controls: Iterable[RunSummary]) -> str:
+    """Return why a run that two faults left stuck is exempt, or "". ``controls`` is read only if it has no quorum."""
+    if not run.ends_without_quorum:
+        return PAIR_NEEDS_REPAIR
+    return PAIR_LOSES_QUORUM if any(control.ends_without_quorum for control in controls) else ""
 
 
 def is_stuck_pair(stage: str, run: RunSummary) -> bool:
@@ -53,12 +55,9 @@ class PlanExemptions:
         self._controls = Controls()
 
     def __call__(self, stage: str, run: RunSummary) -> str:
-        if not is_stuck_pair(stage, run):
-            return find_single_fault_exemption(run, self._verb, self._controls)
-        if not run.ends_without_quorum:
-            return PAIR_NEEDS_REPAIR
-        controls = map(self._run_control, _generate_pair_controls(run))
-        return PAIR_LOSES_QUORUM if any(control.ends_without_quorum for control in controls) else ""
+        if is_stuck_pair(stage, run):
+            return find_pair_exemption(run, map(self._run_control, _generate_pair_controls(run)))
+        return find_single_fault_exemption(run, self._verb, self._controls)
 
 
 def find_single_fault_exemption(run: RunSummary, verb: str, controls: Controls) -> str:

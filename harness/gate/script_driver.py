@@ -115,7 +115,7 @@ class _ScriptDriver:
         ]
         largest = max((stage_case.case.spec for stage_case in fault_free_cases), key=lambda spec: spec.members)
         at_lowest = find_lowest_tolerance_faults(self.first, FAULTS)
-        all_faults = enumerate_script_faults(largest, changes, None, at_lowest)
+        all_faults = enumerate_script_faults(largest, changes, at_lowest)
         planned_faults = [*filter(self.settings.selection.includes, all_faults)]
         count, first = len({(fault.step, fault.fault_name) for fault in planned_faults}), fault_free_cases[0]
         ordered = order_faults(describe_script_sites(planned_faults, at_lowest))
@@ -383,7 +383,7 @@ class DocumentDriver(_ScriptDriver):
 
     def _generate_pair_cases(self) -> Iterator[StageCase]:
         case = self._first_case
-        faults = sorted(enumerate_script_faults(case.spec, len(self.first.changes), None), key=lambda fault: fault.step)
+        faults = sorted(enumerate_script_faults(case.spec, len(self.first.changes)), key=lambda fault: fault.step)
         for pair_case in islice(AllPairs(case, faults, [case.source]), len(faults)):
             yield StageCase("pairs", self._variants[0], pair_case)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from harness.gate.exemptions import CANNOT_RESUME, PAIR_LOSES_QUORUM, find_pair_exemption, is_stuck_pair
+from harness.gate.exemptions import CANNOT_RESUME, find_pair_exemption, is_stuck_pair
 from harness.gate.scripts import SCRIPT_REQUEST, Script
 from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.control_run import is_same_failure
@@ -28,10 +28,8 @@ class ScriptExemptions:
         self._controls: dict[Case, RunSummary] = {}
 
     def __call__(self, stage: str, run: RunSummary) -> str:
-        if reason := find_pair_exemption(stage, run):
-            return reason
         if is_stuck_pair(stage, run):
-            return PAIR_LOSES_QUORUM if self._run_control(run.case).ends_without_quorum else ""
+            return find_pair_exemption(run, map(self._run_control, [run.case]))
         if len(run.case.planned_faults) != 1 or not run.has_failed:
             return ""
         # A run that loses rows, or in which the script causes a quorum loss, is unsafe instead of stuck.

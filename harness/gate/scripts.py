@@ -226,7 +226,7 @@ def build_script_case(
 
 
 def enumerate_script_faults(
-    spec: ClusterSpec, changes: int, seed: int | None, additional: Sequence[PlannedFault] = ()
+    spec: ClusterSpec, changes: int, additional: Sequence[PlannedFault] = ()
 ) -> list[PlannedFault]:
     """Return all single faults for a script that makes ``changes`` changes to the cluster ``spec``.
 
@@ -239,7 +239,7 @@ def enumerate_script_faults(
     points += product(range(1, changes + 1), (Position.BEFORE, Position.DURING, Position.AFTER))
     planned_faults = [PlannedFault(*point, fault, node) for point in points for fault in FAULTS for node in members]
     planned_faults += [PlannedFault(*point, FAILED_CALL) for point in points if point[1] is not Position.DURING]
-    cases = [Case(SCRIPT_REQUEST, spec, (planned_fault,), seed) for planned_fault in (*planned_faults, *additional)]
+    cases = [Case(SCRIPT_REQUEST, spec, (planned_fault,)) for planned_fault in (*planned_faults, *additional)]
     ordered = [case.planned_faults[0] for case in order_in_rounds(cases)]
     # A member that is already down exposes a script without health checks, so even the shortest list tries that.
     # Use two members, because one of them may be the node that the script removes.

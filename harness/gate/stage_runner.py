@@ -12,7 +12,7 @@ from itertools import islice
 
 from harness.gate.baselines.inheritance import BaseRuns, has_lost_writes
 from harness.gate.cluster_matrix import ClusterVariant
-from harness.gate.exemptions import ExemptionCheck, find_pair_exemption
+from harness.gate.exemptions import ExemptionCheck
 from harness.gate.releases import OtherReleaseRun
 from harness.gate.result import (
     FAULT_FREE_STAGES,
@@ -55,7 +55,7 @@ class StageRunner:
         settings: GateSettings,
         tell: GateProgressCallback,
         began: float,
-        find_exemption: ExemptionCheck = find_pair_exemption,
+        find_exemption: ExemptionCheck = lambda _stage, _run: "",
         *,
         base: BaseRuns | None = None,
     ) -> None:

@@ -37,6 +37,7 @@ from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.ovs_bugs import explain_ovs_bug
 from harness.rehearsal.rebind import translate_to_backend
+from harness.rehearsal.receipt import INTERRUPTED
 from harness.rehearsal.search import fault_plans, shrink, single_faults
 from harness.rehearsal.search.single_faults import InjectionPoint
 from harness.rehearsal.single_run import RunSummary
@@ -67,7 +68,6 @@ RUNS_PER_TIMED_RUN = 100
 """One run is timed for every this many planned runs, so that the estimate stays cheap in a small rehearsal."""
 MAX_ALL_PAIRS_SECONDS = 3600.0
 """The longest estimated duration, in seconds, for which all fault pairs are run without a run or time limit."""
-INTERRUPTED = receipt.INTERRUPTED
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,7 +184,10 @@ ProgressCallback = Callable[[RehearsalTally, float], None]
 
 
 class ProgressListener:
-    """A receiver of progress notifications. This base class ignores them."""
+    """A receiver of progress notifications. This base class only calls ``watch`` after each run."""
+
+    def __init__(self, watch: ProgressCallback | None = None) -> None:
+        self._watch = watch
 
     def say(self, description: str) -> None:
         """Receive a one-line progress message."""
@@ -194,7 +197,7 @@ class ProgressListener:
 
         ``fault_step_combinations`` is the number of (step, fault type) combinations to test.
         """
-        return nullcontext(lambda tally, seconds: None)
+        return nullcontext(self._watch or (lambda tally, seconds: None))
 
 
 @dataclass(frozen=True, slots=True)
@@ -404,21 +407,13 @@ def rehearse(
         pairs=pairs,
         pool=executor,
     )
-    listener = ProgressListener() if watch is None else _CallbackListener(watch)
+    listener = ProgressListener(watch)
     try:
         digest = check_plan(request)
     except PlanStale as stale:
         stale.todo = "pass cluster=ClusterSpec(...) with the members, spares, nodes and versions of that cluster"
         raise
     return run_rehearsal(request, digest, prepare_cases(request, listener), StopFlag(), listener)
-
-
-class _CallbackListener(ProgressListener):
-    def __init__(self, show: ProgressCallback) -> None:
-        self._show = show
-
-    def track_runs(self, runs: int, fault_step_combinations: int) -> AbstractContextManager[ProgressCallback]:
-        return nullcontext(self._show)
 
 
 def request_for_plan(plan: Plan) -> PlanRequest:

@@ -29,25 +29,16 @@ CaseDigest = tuple[Case, str]
 
 
 @dataclass(frozen=True, slots=True)
-class NondeterministicRun:
-    """A case whose second run gave a different result. This is a simulator bug, regardless of the verdict."""
-
-    case: Case
-    first_digest: str
-    second_digest: str
-
-
-@dataclass(frozen=True, slots=True)
 class DeterminismCheck:
     """The result of the determinism check.
 
     ``selected_runs`` runs were selected and ``repeated_runs`` were repeated. If time ran out, the repeated runs are an
-    unbiased subset. ``differing`` lists those with a different result.
+    unbiased subset. ``differing`` lists the cases with a different result, which is a simulator bug.
     """
 
     selected_runs: int = 0
     repeated_runs: int = 0
-    differing: tuple[NondeterministicRun, ...] = ()
+    differing: tuple[Case, ...] = ()
 
     @property
     def identical_runs(self) -> int:
@@ -88,7 +79,7 @@ def rerun(
     *,
     jobs: int = 1,
     is_stopped: StopPredicate = worker_pool.never,
-) -> tuple[int, tuple[NondeterministicRun, ...]]:
+) -> tuple[int, tuple[Case, ...]]:
     """Repeat ``finished_runs`` in ``jobs`` new processes. Return how many were repeated, and those that differed.
 
     Stop when ``is_stopped`` returns true, or when a worker is killed.
@@ -98,10 +89,7 @@ def rerun(
     with suppress(WorkerKilled):
         for summary in worker_pool.ordered_map(single_run.run, first_digests, jobs, is_stopped, use_processes=True):
             summaries.append(summary)
-    differing = (result for result in summaries if result.digest != first_digests[result.case])
-    return len(summaries), tuple(
-        NondeterministicRun(result.case, first_digests[result.case], result.digest) for result in differing
-    )
+    return len(summaries), tuple(run.case for run in summaries if run.digest != first_digests[run.case])
 
 
 class Confirmations:
@@ -112,7 +100,7 @@ class Confirmations:
 
     def __init__(self) -> None:
         self._shortest: dict[tuple[Verdict, str], int] = {}
-        self._differing: list[NondeterministicRun] = []
+        self._differing: list[Case] = []
 
     def confirm(self, failed: RunSummary) -> RunSummary:
         """Return ``failed``, or the result of a fresh run of its case if that result is different."""
@@ -121,15 +109,14 @@ class Confirmations:
             return failed
         fresh = single_run.run(failed.case)
         if (fresh.verdict, fresh.reasons) != (failed.verdict, failed.reasons):
-            self._differing.append(NondeterministicRun(failed.case, failed.digest, fresh.digest))
+            self._differing.append(failed.case)
             return fresh
         self._shortest[key] = len(failed.story)
         return failed
 
     def add_differences(self, check: DeterminismCheck) -> DeterminismCheck:
         """Return ``check`` with the unconfirmed failures added. They make the other results unreliable too."""
-        known = {run.case for run in check.differing}
-        added = tuple(run for run in self._differing if run.case not in known)
+        added = [case for case in self._differing if case not in check.differing]
         repeated = check.repeated_runs + len(added)
         return replace(
             check,

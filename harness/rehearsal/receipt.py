@@ -177,8 +177,8 @@ def determinism_data(determinism: DeterminismCheck) -> dict[str, Any]:
         "alike": determinism.identical_runs,
         "deterministic": not determinism.differing,
         "differing": [
-            {"faults": [str(fault) for fault in mismatch.case.planned_faults], "tape": str(mismatch.case.source)}
-            for mismatch in determinism.differing
+            {"faults": [str(fault) for fault in differing.planned_faults], "tape": str(differing.source)}
+            for differing in determinism.differing
         ],
     }
 

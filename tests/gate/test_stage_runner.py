@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from harness.gate.exemptions import ExemptionCheck, find_pair_exemption
+from harness.gate.exemptions import ExemptionCheck, find_pair_exemption, is_stuck_pair
 from harness.gate.report.github import format_job_summary
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
@@ -82,7 +82,9 @@ def stall_at_first_steps(case: Case) -> RunSummary:
 def run_gate(
     simulate: Simulator,
     settings: GateSettings = NO_LIMIT,
-    find_exemption: ExemptionCheck = find_pair_exemption,
+    find_exemption: ExemptionCheck = lambda stage, run: (
+        find_pair_exemption(run, ()) if is_stuck_pair(stage, run) else ""
+    ),
     repeat: Simulator | None = None,
 ) -> GateResult:
     runner = StageRunner(STAGES, settings, lambda *_: None, settings.clock(), find_exemption)

@@ -49,11 +49,10 @@ def test_copy_has_no_changes() -> None:
     assert compare_steps(build_subject(list), GUARDED, VARIANT) == StepChanges()
 
 
-def test_dropped_backups_are_errors_at_following_step() -> None:
+def test_dropped_backups_are_errors() -> None:
     changes = compare_steps(build_subject(drop(steps.Backup)), GUARDED, VARIANT)
     assert list_errors(changes) == ["BACKUP-LATE", "BACKUP-LATE"]
     assert changes.lines == ("- baseline step 2: back up nb", "- baseline step 3: back up sb")
-    assert changes.changed_steps == (2,)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +68,6 @@ def test_regression_is_error_but_its_revert_has_no_findings(edit: Edit, rule: st
     edited = build_subject(edit)
     regression = compare_steps(edited, GUARDED, VARIANT)
     assert set(list_errors(regression)) == {rule}
-    assert max(regression.changed_steps) <= len(edited.plan(VARIANT)[0].steps)
     revert = compare_steps(GUARDED, edited, VARIANT)
     assert revert.lines
     assert revert.findings == ()
@@ -79,7 +77,7 @@ def test_added_check_is_listed_without_finding() -> None:
     checked = build_subject(lambda plan_steps: [*plan_steps[:3], steps.CheckStatus(Database.NB), *plan_steps[3:]])
     changes = compare_steps(checked, GUARDED, VARIANT)
     assert [line[:9] for line in changes.lines] == ["+ step 4:"]
-    assert (changes.findings, changes.changed_steps) == ((), (4,))
+    assert changes.findings == ()
     assert [finding.rule for finding in compare_steps(GUARDED, checked, VARIANT).findings] == ["PLAN-CHANGED"]
 
 

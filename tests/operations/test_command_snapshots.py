@@ -20,7 +20,6 @@ import pytest
 from click.testing import Result
 
 from harness.cli.app import COMMANDS, cli
-from harness.cli.inputs import gate
 from harness.cluster.run_record import current_user
 from harness.operations import settings
 from tests.support.cli import OLD_NODE, PAGE, SIM, ovnswap
@@ -132,7 +131,7 @@ def test_output_matches_snapshot(name: str, tmp_path: Path) -> None:
 
 
 def test_gate_snapshot_is_same_on_busy_machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gate, "PROGRESS_INTERVAL", 0.0)
+    monkeypatch.setattr("harness.cli.output.PROGRESS_INTERVAL", 0.0)
     result = ovnswap(*OFFLINE["gate"])
     assert "calm: 1 run, " in result.stderr
     record("gate", OFFLINE["gate"], result, tmp_path)

@@ -62,19 +62,15 @@ def test_first_runs_skip_changes_only_in_long_script(
     monkeypatch: pytest.MonkeyPatch, fault_count: int, changes: int
 ) -> None:
     monkeypatch.setattr(scripts, "FAULTS", scripts.FAULTS[:fault_count])
-    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), changes, seed=fault_count)
+    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), changes)
     covered = {fault.step for fault in faults[:FIRST_RUNS]}
     assert covered >= {0, 1}
     assert len(covered - {0}) == min(changes, 10)
 
 
 def test_first_runs_cover_every_change_and_many_fault_types() -> None:
-    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=None)
+    faults = scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6)
     assert len(set(faults)) == len(faults) == (1 + 6 * 3) * len(scripts.FAULTS) * 3 + (1 + 6 * 2)
     first = faults[:FIRST_RUNS]
     assert {fault.step for fault in first} == set(range(7))
     assert len({fault.fault_name for fault in first}) > 8
-    assert scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=1) not in (
-        faults,
-        scripts.enumerate_script_faults(ClusterSpec(versions=V1_13_OVS_3_1), 6, seed=2),
-    )

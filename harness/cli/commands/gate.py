@@ -32,7 +32,7 @@ from harness.cli.options.common import (
 from harness.cli.options.gate import GateOptions, OptionResolver, load_gate_config
 from harness.cli.options.stubs import load_stubs, stub_option
 from harness.cli.output import (
-    PROGRESS_INTERVAL,
+    ProgressPrinter,
     check_writable,
     make_directory,
     print_message,
@@ -459,16 +459,12 @@ def _load_mutants_baseline(subject: Subject, options: GateOptions) -> Subject | 
 def _score_mutants(
     subject: Subject, baseline: Subject | None, settings: GateSettings, stopped: Callable[[], bool]
 ) -> scoring.MutationScore:
-    last_report = started = time.monotonic()
+    started, show = time.monotonic(), ProgressPrinter()
 
     def report_progress(results: tuple[MutantResult, ...], total: int) -> None:
-        nonlocal last_report
-        now = time.monotonic()
-        if now - last_report >= PROGRESS_INTERVAL:
-            last_report = now
-            killed = sum(result.killed for result in results)
-            tested = f"{len(results)} of {count_noun(total, 'mutant')}"
-            print_message(f"{subject.label}: {tested}, {killed} killed, {now - started:.0f} s")
+        killed = sum(result.killed for result in results)
+        tested = f"{len(results)} of {count_noun(total, 'mutant')}"
+        show(f"{subject.label}: {tested}, {killed} killed, {time.monotonic() - started:.0f} s")
 
     print_message(f"testing mutants of {subject.label}")
     if subject.procedure == ProcedureName.SCRIPT:

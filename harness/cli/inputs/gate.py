@@ -19,7 +19,7 @@ from harness.cli.inputs.programs import check_single_procedure, read_file, warn_
 from harness.cli.options.gate import GateOptions, OptionResolver
 from harness.cli.options.procedure import check_not_file_reference
 from harness.cli.options.stubs import load_stubs
-from harness.cli.output import PROGRESS_INTERVAL, print_message, status_line
+from harness.cli.output import ProgressPrinter, print_message, status_line
 from harness.emulator.stubs import Stub, use_stubs
 from harness.errors import BadInput, parsing_file
 from harness.gate import engine
@@ -303,18 +303,13 @@ def _run_gate(subject: Subject, settings: GateSettings, against: GateInput | Non
 
 
 def _run_with_progress(subject: Subject, settings: GateSettings, baseline: Subject | None) -> GateResult:
-    last_report = started = time.monotonic()
-    with status_line(f"gating {subject.label}") as show:
+    started = time.monotonic()
+    with status_line(f"gating {subject.label}") as live:
+        show = live or ProgressPrinter()
 
         def report_progress(stage: str, runs: int, failed: int) -> None:
-            nonlocal last_report
-            now = time.monotonic()
-            message = f"{subject.label}: {stage}: {runs} run{'s' * (runs != 1)}, {now - started:.0f} s, {failed} failed"
-            if show is not None:
-                show(message)
-            elif now - last_report >= PROGRESS_INTERVAL:
-                last_report = now
-                print_message(message)
+            seconds = time.monotonic() - started
+            show(f"{subject.label}: {stage}: {count_noun(runs, 'run')}, {seconds:.0f} s, {failed} failed")
 
         return engine.run_gate(subject, settings, report_progress, baseline, notify=print_message)
 

@@ -422,7 +422,7 @@ class _Loss(NamedTuple):
 def compare_commands(old_run: ScriptRun, new_run: ScriptRun, old_path: Path, new_path: Path) -> StepChanges:
     """Compare the fault-free run of the baseline ``old_path`` with that of the script ``new_path``.
 
-    The two runs may have other arguments, nodes and releases. The result's ``changed_steps`` are change numbers.
+    The two runs may have other arguments, nodes and releases.
     """
     old, new = list_steps(old_run), list_steps(new_run)
     losses = list(_find_losses(old_run, new_run, old, new))
@@ -449,9 +449,7 @@ def compare_commands(old_run: ScriptRun, new_run: ScriptRun, old_path: Path, new
         lost_at = loss.step.command.source
         baseline_source = SourceLine(lost_at.file or str(old_path), lost_at.line)
         findings.setdefault(seen, replace(finding, baseline_source=baseline_source))
-    following = [*added, *(step for loss in losses for step in _find_next_change(new, loss.position))]
-    numbers = {request.number for step in following for request in step.command.requests if request.number}
-    return StepChanges(tuple(dict.fromkeys(lines)), tuple(findings.values()), tuple(sorted(numbers)))
+    return StepChanges(tuple(dict.fromkeys(lines)), tuple(findings.values()))
 
 
 def _find_losses(
@@ -536,12 +534,6 @@ def _diff(old: Sequence[CommandStep], new: Sequence[CommandStep]) -> tuple[list[
 def _identify(step: CommandStep) -> tuple[object, ...]:
     # The text of a library's request or of `kubectl apply` does not include the values that it sets.
     return step.text, *(effect.title for effect in step.command.steps), *step.command.min_ready_seconds.items()
-
-
-def _find_next_change(sequence: Sequence[CommandStep], index: int) -> list[CommandStep]:
-    """Return the first change from ``index`` on, or else the last one. The list is empty if there is no change."""
-    later, every = ([step for step in part if step.role is Role.CHANGE] for part in (sequence[index:], sequence))
-    return later[:1] or every[-1:]
 
 
 def _describe(source: RecordedRequest, min_ready_seconds: dict[str, int]) -> str:

@@ -56,13 +56,10 @@ class StepChanges:
         lines: One line for each missing (``-``), new (``+``), moved (``~``) or changed (``*``) step, including
             harmless edits.
         findings: The lint findings for the edits that may make the procedure less safe.
-        changed_steps: The 1-based numbers of the procedure's new, moved and changed steps. A missing step is
-            represented by the step that follows the gap, or else by the last step.
     """
 
     lines: tuple[str, ...] = ()
     findings: tuple[LintFinding, ...] = ()
-    changed_steps: tuple[int, ...] = ()
 
 
 def compare_steps(candidate: Subject, baseline: Subject, variant: ClusterVariant) -> StepChanges:
@@ -98,9 +95,8 @@ def _compare_runbooks(context: LintContext, baseline: Runbook, reference_steps: 
     comparison = _Comparison(steps, original, reference, resolves_finding)
     reported = [edit for edit in edits if edit.has_effect and comparison.is_reported(edit)]
     findings = [_build_finding(edit, context, baseline) for edit in reported]
-    numbers = {min(edit.index + 1, len(steps)) for edit in edits if steps}
     lines = tuple(_format_edit(edit, names_class=_has_namesake(edit, edits)) for edit in edits)
-    return StepChanges(lines, tuple(findings), tuple(sorted(numbers)))
+    return StepChanges(lines, tuple(findings))
 
 
 def _normalize(step: Step) -> Step:

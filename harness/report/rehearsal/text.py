@@ -390,9 +390,9 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
             f"repeated: {determinism.repeated_runs} of {determinism.selected_runs} selected runs, "
             f"{determinism.identical_runs} with the same result"
         )
-    for mismatch in determinism.differing[:MAX_TRACED_FAILURES]:
-        faults = " ".join(map(str, mismatch.case.planned_faults)) or "no fault"
-        yield f"  different result: {faults}, {mismatch.case.source}"
+    for differing in determinism.differing[:MAX_TRACED_FAILURES]:
+        faults = " ".join(map(str, differing.planned_faults)) or "no fault"
+        yield f"  different result: {faults}, {differing.source}"
     if tally.by_invariant:
         yield "failures: " + ", ".join(f"{name} {count}" for name, count in sorted(tally.by_invariant.items()))
 
