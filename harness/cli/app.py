@@ -24,7 +24,7 @@ from harness.cli.suggestions import ARGUMENTS_KEY, add_cluster_arguments
 from harness.errors import ExitCode, OvnswapError, WaitTimeout
 from harness.util import compiled
 from harness.util.signals import block_signals
-from harness.util.timeout import Stuck
+from harness.util.timeout import STUCK_ADVICE, Stuck
 
 INTERNAL_ERROR_EXIT_CODE = 70
 """The exit code for an internal error in ovnswap (EX_SOFTWARE in sysexits.h)."""
@@ -191,7 +191,7 @@ def _report_error(error: BaseException) -> int:
                 print_message(line)
             return int(error.exit_code)
         case Stuck():
-            print_message(f"ovnswap: timed out ({error}) -> fix it if it is stuck, or else raise --time-budget")
+            print_message(f"ovnswap: timed out ({error}) -> {STUCK_ADVICE}")
             return ExitCode.INCONCLUSIVE
         case click.exceptions.Exit():
             return error.exit_code

@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 from harness.cli.gate_output import REPORT_FILES, write_reports
-from harness.cli.inputs.gate import load_job
+from harness.cli.inputs.gate import load_job, supervise_gate
 from harness.cli.options.gate import GateOptions, OptionResolver, find_ignored_config, load_gate_config
 from harness.cli.output import make_directory, print_message, write
 from harness.cli.protected_files import check_different_files
-from harness.errors import BadInput, ExitCode, OvnswapError
+from harness.errors import BadInput, ExitCode, Inconclusive, OvnswapError
 from harness.gate.base_commit import BaseCommit, list_untracked_files, open_merge_base
 from harness.gate.baselines.approvals import add_expired_approvals, read_approvals
 from harness.gate.changed_files import Selection, select_all_procedures, select_changed_procedures
@@ -27,10 +27,9 @@ from harness.gate.report.directory import (
 from harness.gate.result import PASSED, GateResult
 from harness.gate.settings import GateSettings, PullRequest
 from harness.project.config import GateConfig
-from harness.rehearsal.worker_pool import connect_workers
 from harness.util.phrases import count_noun
 from harness.util.quoting import quote_path
-from harness.util.signals import stop_on_signals
+from harness.util.timeout import STUCK_ADVICE, Stuck
 
 
 def gate_directory(arguments: Sequence[str], options: GateOptions, settings: GateSettings) -> ExitCode:
@@ -52,8 +51,7 @@ def gate_directory(arguments: Sequence[str], options: GateOptions, settings: Gat
     with nullcontext() if options.base_reference is None else open_merge_base(options.base_reference) as base:
         selection = _select_all(root, config) if base is None else _select_changed(root, config, base, options)
         _prepare_outputs(selection, options)
-        with connect_workers(options.dask) if options.dask else nullcontext() as pool:
-            result = _run_selection(root, selection, resolver, settings=replace(settings, pool=pool), base=base)
+        result = _run_selection(root, selection, resolver, settings=settings, base=base, dask=options.dask)
         _write_result(result, options)
     return result.exit_code
 
@@ -86,18 +84,25 @@ def _prepare_outputs(selection: Selection, options: GateOptions) -> None:
 
 
 def _run_selection(
-    root: Path, selection: Selection, resolver: OptionResolver, *, settings: GateSettings, base: BaseCommit | None
+    root: Path,
+    selection: Selection,
+    resolver: OptionResolver,
+    *,
+    settings: GateSettings,
+    base: BaseCommit | None,
+    dask: str | None,
 ) -> DirectoryResult:
     """Gate each selected procedure. An error in one procedure does not hide the verdicts of the others."""
     results, errors = list[GateResult](), dict[str, OvnswapError](selection.errors)
     pull_request = None if base is None else PullRequest(read_approvals(), base.directory)
-    with stop_on_signals() as stop:
-        settings = replace(settings, should_stop=stop, pull_request=pull_request)
+    with supervise_gate(replace(settings, pull_request=pull_request), dask) as (supervised, stop):
         for name in selection.procedures:
             try:
-                results += _gate_procedure(name, resolver, settings, base=base)
+                results += _gate_procedure(name, resolver, supervised, base=base)
             except OvnswapError as error:
                 errors[name] = error
+            except Stuck as stuck:  # The import of a Python procedure did not end.
+                errors[name] = Inconclusive("timed out", why=str(stuck), todo=STUCK_ADVICE)
             if stop.signal_received:
                 break
     if pull_request is not None:

@@ -6,7 +6,7 @@ import os
 from dataclasses import replace
 
 from harness.cli.commands.gate import EXIT_CODES
-from harness.cli.inputs.gate import GateInput
+from harness.cli.inputs.gate import GateInput, supervise_gate
 from harness.cli.options.budget import parse_duration
 from harness.cli.output import write
 from harness.cli.rehearsal_output import RehearseOptions
@@ -22,21 +22,19 @@ from harness.rehearsal.case import Case
 from harness.report import json_data
 from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
 from harness.runbooks.formats.source_file import read_bytes
-from harness.util.signals import stop_on_signals
 
 
 def rehearse_script(script: Script, case: Case, arguments: ReplayArguments, options: RehearseOptions) -> ExitCode:
     """Gate ``script``, starting with the fault-free ``case``. Print the report, and return the exit code."""
-    with stop_on_signals() as stop:
-        settings = GateSettings(
-            depth=options.depth,
-            runs=options.runs,
-            budget=parse_duration(options.time_budget) if options.time_budget else None,
-            jobs=options.jobs or os.cpu_count() or 1,
-            profiles=(case.spec.versions,),
-            should_stop=stop,
-        )
-        (result,) = GateInput([], _build_subject(script, case, arguments)).run_gate(settings)
+    settings = GateSettings(
+        depth=options.depth,
+        runs=options.runs,
+        budget=parse_duration(options.time_budget) if options.time_budget else None,
+        jobs=options.jobs or os.cpu_count() or 1,
+        profiles=(case.spec.versions,),
+    )
+    with supervise_gate(settings) as (supervised, stop):
+        (result,) = GateInput([], _build_subject(script, case, arguments)).run_gate(supervised)
     if options.form == "json":
         data = gate_data([result]) | serialize_releases(case.spec.versions) | serialize_uncopied(case.spec)
         write(json_data.dump(data), options.path)

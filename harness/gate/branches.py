@@ -146,6 +146,8 @@ def check_branches(
                 execution_method=execution_method,
                 inconsistent=broken.inconsistent_node,
             )
+            if run.stopped:  # The run ended in the middle of a change, so its cluster may look harmed.
+                break
             reached = [command for command in pending if _has_run(command, run)]
             harm = _describe_harm(run)
             is_conclusive = run.code is not None and not any(item.changes or item.decides for item in run.refused)

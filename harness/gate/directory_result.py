@@ -43,6 +43,6 @@ class DirectoryResult:
             return ExitCode.INTERRUPTED
         if self.verdict == FAILED:
             return ExitCode.FAILED
-        if self.errors:
+        if any(error.exit_code is not ExitCode.INCONCLUSIVE for error in self.errors.values()):
             return ExitCode.USAGE
         return ExitCode.OK if self.verdict == PASSED else ExitCode.INCONCLUSIVE

@@ -22,7 +22,7 @@ from harness.gate.locations import RunbookNames, add_first_failure, add_step_loc
 from harness.gate.real_replay import replay_failure
 from harness.gate.result import MAX_DETAILED_FAILURES, FailureMode, GateResult
 from harness.gate.settings import GateSettings
-from harness.gate.stage_runner import GateProgressCallback, StageRunner
+from harness.gate.stage_runner import GateProgressCallback, StageRunner, build_empty_result, mark_if_stopped
 from harness.gate.stages import (
     GateStage,
     build_plan_stages,
@@ -95,6 +95,8 @@ def run_gate(
     started_at = settings.clock()
     if baseline is not None:
         settings = settings.for_comparison()
+    if settings.should_stop():
+        return build_empty_result(subject, settings, started_at)
     if subject.is_plan:
         try:
             return _run_driver(PlanDriver(subject, settings), on_progress, baseline, started_at)
@@ -127,7 +129,7 @@ def _run_driver(
     result.failures = (*replayed, *failures[len(replayed) :])
     result.inherited_failures = tuple(map(driver.explain, result.inherited_failures))
     result.exposures = find_exposures(runs.all_runs, driver.measure_exposure)
-    return driver.complete(result)
+    return mark_if_stopped(driver.complete(result), settings)
 
 
 def _to_recovery_script(subject: Subject) -> Subject:
@@ -152,7 +154,7 @@ def _replay_on_real_servers(driver: Driver, failure: FailureMode) -> FailureMode
     settings = driver.settings
     if (case := driver.find_real_case(failure)) is None:
         return failure
-    if settings.is_expired() and not settings.should_stop():
+    if settings.has_timed_out():
         return replace(failure, replay_skip_reason="not run on real servers: the time budget ran out")
     return replay_failure(failure, case, settings.time_scale, settings.should_stop)
 

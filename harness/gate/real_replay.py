@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from math import inf
 
 from harness import executors
 from harness.cluster.procedure_names import ProcedureName
@@ -65,11 +66,12 @@ def _time_limit(stop: Callable[[], bool], seconds: float) -> Iterator[None]:
     if not isinstance(stop, StopFlag):
         yield
         return
-    stop.set_deadline(time.monotonic() + seconds)
+    previous = stop.deadline
+    stop.set_deadline(min(previous or inf, time.monotonic() + seconds))
     try:
         yield
     finally:
-        stop.set_deadline(None)
+        stop.set_deadline(previous)
 
 
 def find_mismatch(failure: FailureMode, real: RunSummary, recording: Recording) -> str:

@@ -58,7 +58,7 @@ from harness.rehearsal.case import Case, PlannedFault, Position
 from harness.rehearsal.exposure import Exposure
 from harness.rehearsal.search.fault_plans import AllPairs
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.worker_pool import campaign
+from harness.rehearsal.worker_pool import run_programs
 from harness.runbooks.execution.result import INTERPRETED, ScriptRun, build_recording
 from harness.runbooks.lint import LintFinding
 from harness.runbooks.player import READING_SECONDS
@@ -213,11 +213,10 @@ class _ScriptDriver:
             if not self.first.stopped:
                 self._results[case] = self.first
                 yield self.first.summary(case)
-        pool = settings.pool
-        for case, result in campaign(self.script.run, cases, settings.jobs, settings.is_expired, executor=pool):
-            if result is not None and not result.stopped:
-                self._results[case] = result
-                yield result.summary(case)
+        runs = run_programs(self.script.run, cases, settings.jobs, settings.is_expired, executor=settings.pool)
+        for case, result in runs:
+            self._results[case] = result
+            yield result.summary(case)
 
     def explain(self, failure: FailureMode) -> FailureMode:
         case = failure.shortest_run.case

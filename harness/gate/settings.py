@@ -111,7 +111,7 @@ class GateSettings:
         strict: Whether lint findings, and a script that cannot resume after a fault, fail the gate.
         corpus: The known failures whose scenarios are tested.
         max_real_replays: The number of failures to replay on real servers afterwards.
-        should_stop: A callback that returns true when the gate should stop.
+        should_stop: A callback that returns true when all work must stop. A timeout alone only ends the list of cases.
         selection: The fault types and the share of the cases to run.
         pool: An executor, such as Dask's, that runs the cases instead of ``jobs`` local processes.
         on_first_failure: A callback that receives the number and the result of the first failed run.
@@ -151,6 +151,9 @@ class GateSettings:
         """Return the settings for a procedure that has a baseline, from which it always inherits failures."""
         return replace(self, pull_request=self.pull_request or PullRequest())
 
+    def has_timed_out(self) -> bool:
+        return self.budget is not None and self.clock() - self.started_at >= self.budget
+
     def is_expired(self) -> bool:
         """Return whether the gate was told to stop, or has timed out."""
-        return self.should_stop() or (self.budget is not None and self.clock() - self.started_at >= self.budget)
+        return self.should_stop() or self.has_timed_out()

@@ -35,6 +35,7 @@ from harness.rehearsal.statistics import failure_key
 from harness.rehearsal.verdict import Verdict
 from harness.util.phrases import count_noun
 from harness.util.signals import Halted, allow_interruption
+from harness.util.timeout import describe_timeout
 
 StageRun = tuple[str, ClusterVariant, RunSummary]
 GateProgressCallback = Callable[[str, int, int], None]
@@ -178,10 +179,8 @@ class StageRunner:
     def _describe_limit(self) -> str:
         """Return why the gate ran less than the standard or the full list, unless a failure has ended it."""
         settings = self._settings
-        if settings.should_stop():
-            return INTERRUPTED
-        if self._lost and settings.is_expired():
-            return f"the time budget of {settings.budget:g} s ran out"
+        if self._lost and settings.has_timed_out():
+            return describe_timeout(settings.budget)
         if self._lost:
             return f"{count_noun(len(self._lost), 'run')} had no result, because a worker was lost"
         if self._is_decided() or not self._schedule.is_at_run_limit:
@@ -218,6 +217,8 @@ class StageRunner:
         if summary.has_failed and summary.case.planned_faults:
             with allow_interruption():
                 self._exemptions[stage, summary.case] = self._find_exemption(stage, summary)
+            if self._settings.should_stop():  # The control run may be incomplete.
+                raise Halted
 
     def _get_exemption(self, run: StageRun) -> str:
         stage, _, summary = run
@@ -291,7 +292,6 @@ class StageRunner:
             metrics=compute_metrics(counted),
             seconds=self._settings.clock() - self._started_at,
             incomplete_reason=self._describe_limit(),
-            is_interrupted=self._settings.should_stop(),
             has_missing_runs=bool(self._lost),
             strict=self._settings.strict,
             depth=self._settings.depth,
@@ -308,7 +308,16 @@ class StageRunner:
 
 def build_empty_result(subject: Subject, settings: GateSettings, started_at: float) -> GateResult:
     """Return the result for a subject that has no case to run."""
-    return StageRunner((), settings, lambda *_: None, started_at).result(subject, "")
+    return mark_if_stopped(StageRunner((), settings, lambda *_: None, started_at).result(subject, ""), settings)
+
+
+def mark_if_stopped(result: GateResult, settings: GateSettings) -> GateResult:
+    """Return ``result``, which cannot pass if the gate was told to stop, because any check may have been skipped."""
+    if not settings.should_stop():
+        return result
+    if settings.has_timed_out():
+        return replace(result, has_missing_runs=True, incomplete_reason=describe_timeout(settings.budget))
+    return replace(result, is_interrupted=True, incomplete_reason=INTERRUPTED)
 
 
 def _select_failed(runs: Iterable[StageRun]) -> list[StageRun]:

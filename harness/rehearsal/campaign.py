@@ -46,6 +46,7 @@ from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import WorkerKilled
 from harness.util.durations import format_rough_duration
 from harness.util.signals import Halted, StopFlag, allow_interruption
+from harness.util.timeout import describe_timeout
 
 MAX_TRACED_FAILURES = 5
 """The maximum number of distinct failures that are reduced to a minimal case and reported with a full event log."""
@@ -533,7 +534,7 @@ def run_rehearsal(
     if request.backend == "sim" and not stop.signal_received:
         repeated = _check_determinism(request, sample, stop, listener)
         if not stopped and repeated.repeated_runs < repeated.selected_runs and stop():
-            stopped = f"{_describe_timeout(request)} during the determinism check"
+            stopped = f"{describe_timeout(request.budget)} during the determinism check"
         stop.set_deadline(min(request.deadline or inf, time.monotonic() + SHRINK_SECONDS))
         with suppress(Halted), allow_interruption():  # If time runs out, the remaining failures are not shrunk.
             for failure in takewhile(lambda _: not stop(), tally.failures[:MAX_TRACED_FAILURES]):
@@ -569,10 +570,6 @@ def run_rehearsal(
         is_cut_short=is_cut_short,
         is_interrupted=stop.signal_received,
     )
-
-
-def _describe_timeout(request: RehearsalRequest) -> str:
-    return f"the time budget of {request.budget:g} s ran out"
 
 
 def _compare_with_idle_cluster(request: RehearsalRequest, tally: RehearsalTally) -> Stall | None:
@@ -698,7 +695,7 @@ def _run_cases(
     reasons = []
     is_interrupted = stop.signal_received and tally.runs < cases.total
     if tally.runs < cases.total:
-        timeout = _describe_timeout(request) if is_budget_spent else ""
+        timeout = describe_timeout(request.budget) if is_budget_spent else ""
         cause = INTERRUPTED if is_interrupted else killed or timeout
         reasons.append(_explain_missing_runs(cause, lost, missing=cases.total - tally.runs, total=cases.total))
     if uncompared:

@@ -16,13 +16,12 @@ from concurrent.futures import BrokenExecutor, Executor, Future, ThreadPoolExecu
 from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain, count, islice, takewhile
-from math import inf
 from multiprocessing import Pipe, parent_process, resource_tracker
 from multiprocessing.connection import Connection
 from multiprocessing.context import SpawnProcess
 from threading import Thread, current_thread, local, main_thread
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 import harness
 from harness.errors import BadInput, OvnswapError, WaitTimeout
@@ -73,10 +72,7 @@ class WorkerKilled(OvnswapError):
 
 
 class BoundedExecutor(Executor):
-    """An external executor to which at most ``queue_depth`` items are submitted in advance.
-
-    A caller that divides a time budget among groups of cases needs this, because it cannot cancel queued work.
-    """
+    """An external executor to which at most ``queue_depth`` items are submitted in advance."""
 
     def __init__(self, executor: Executor, queue_depth: int) -> None:
         self._executor, self.queue_depth = executor, queue_depth
@@ -150,7 +146,6 @@ def campaign(
     cases: Iterable[A],
     jobs: int,
     should_stop: StopPredicate = never,
-    until: float = inf,
     *,
     use_processes: bool = False,
     max_pending: int = 1,
@@ -164,15 +159,13 @@ def campaign(
     and ``use_processes`` is false, use this process. ``function`` must be a module-level function that depends only on
     its case.
 
-    No case is submitted after the monotonic time ``until``. Work stops when the caller stops iterating or
-    ``should_stop`` returns true. Work in progress then has :data:`harness.util.signals.GRACE_SECONDS` seconds to
-    finish.
+    Work stops when the caller stops iterating or ``should_stop`` returns true. Work in progress then has
+    :data:`harness.util.signals.GRACE_SECONDS` seconds to finish.
 
     If a worker is killed, the result is None and the error from ``executor`` is appended to ``worker_errors``. A local
     process is replaced if ``continue_after_error`` is true. Otherwise :class:`WorkerKilled` is raised after the
     available results.
     """
-    cases = takewhile(lambda _: time.monotonic() < until, cases)
     if executor is not None:
         depth = executor.queue_depth if isinstance(executor, BoundedExecutor) else EXTERNAL_QUEUE_DEPTH
         errors = [] if worker_errors is None else worker_errors
@@ -186,6 +179,28 @@ def campaign(
                 with allow_interruption():
                     result = function(case)
                 yield case, result
+
+
+class _StoppableRun(Protocol):
+    @property
+    def stopped(self) -> bool: ...
+
+
+R = TypeVar("R", bound=_StoppableRun)
+
+
+def run_programs(
+    function: Callable[[A], R],
+    cases: Iterable[A],
+    jobs: int,
+    should_stop: StopPredicate,
+    *,
+    executor: Executor | None = None,
+) -> Iterator[tuple[A, R]]:
+    """Run a script or a controller as in :func:`campaign`, and omit each run that was lost or ended early."""
+    for case, result in campaign(function, cases, jobs, should_stop, executor=executor):
+        if result is not None and not result.stopped:
+            yield case, result
 
 
 def ordered_map(
@@ -215,7 +230,7 @@ def ordered_map(
 
 def _submit_in_order(
     function: Callable[[A], B],
-    cases: Iterator[A],
+    cases: Iterable[A],
     executor: Executor,
     max_pending: int,
     should_stop: StopPredicate,

@@ -105,15 +105,15 @@ class StopFlag:
     def __init__(self, *, alarms: bool = False) -> None:
         self.signal_received = False
         self._alarms = alarms
-        self._deadline: float | None = None
+        self.deadline: float | None = None
 
     def __call__(self) -> bool:
-        return self.signal_received or (self._deadline is not None and time.monotonic() >= self._deadline)
+        return self.signal_received or (self.deadline is not None and time.monotonic() >= self.deadline)
 
     def set_deadline(self, deadline: float | None) -> None:
         """Set the deadline to ``deadline`` on the monotonic clock, replacing the previous one. None removes it."""
         global _interrupt_pending
-        self._deadline = deadline
+        self.deadline = deadline
         if not self.signal_received:
             _interrupt_pending = False
             self._set_alarm(0.0 if deadline is None else max(deadline - time.monotonic(), 0.0) + GRACE_SECONDS)

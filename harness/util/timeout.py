@@ -15,6 +15,9 @@ from types import FrameType
 
 STUCK_SECONDS = 5.0
 """The seconds that one call may take despite the timeout, so that a command can still write its partial report."""
+WRAP_UP_SECONDS = 2 * STUCK_SECONDS
+"""The seconds after the timeout in which the gate may still confirm and explain the failures that it has found."""
+STUCK_ADVICE = "fix it if it is stuck, or else raise --time-budget"
 _REPEAT_SECONDS = 0.25
 """The interval at which :class:`Stuck` is raised again, because a retry loop with a bare ``except`` can catch it."""
 
@@ -26,6 +29,10 @@ class Stuck(BaseException):
 
     It derives from BaseException so that it ends the command, and is not counted as the failure of one run.
     """
+
+
+def describe_timeout(budget: float | None) -> str:
+    return f"the time budget of {budget:g} s ran out"
 
 
 @contextmanager

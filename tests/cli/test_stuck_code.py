@@ -12,6 +12,8 @@ import pytest
 
 from harness.emulator.sandbox import bubblewrap
 from harness.errors import ExitCode
+from harness.gate.engine import PlanDriver
+from harness.gate.result import GateResult
 from harness.gate.settings import GateSettings
 from harness.runbooks.execution import sandbox_lab
 from harness.util import timeout
@@ -104,6 +106,7 @@ def test_timeout_ends_process_of_stuck_program(monkeypatch: pytest.MonkeyPatch, 
 def test_gate_keeps_failure_of_other_procedure_if_function_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timeout, "STUCK_SECONDS", 1.0)
     monkeypatch.setattr(GateSettings, "is_expired", lambda _self: False)  # Let the first procedure finish its runs.
+    monkeypatch.setattr("harness.cli.inputs.gate.WRAP_UP_SECONDS", 3600.0)
     Path("waiting.py").write_text(BLOCKED_FUNCTION)
     options = ("--members", "3", "--runs", "1", "--replays", "0", *EXPIRED)
     for others, code in (((), ExitCode.INCONCLUSIVE), (("documented:remove",), ExitCode.FAILED)):
@@ -122,3 +125,43 @@ def test_gate_reports_failure_of_program_whose_later_runs_outlast_timeout(monkey
     Path("stop.sh").write_text("#!/bin/bash\nkubectl -n kube-system scale deployment ovn-central --replicas=1\n")
     result = ovnswap("gate", "stop.sh", "--as-is", "--runs", "1", "--jobs", "1", "--time-budget", "1h")
     assert result.exit_code == ExitCode.FAILED, result.output
+
+
+def test_directory_keeps_other_verdicts_if_import_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(timeout, "STUCK_SECONDS", 1.0)
+    monkeypatch.setattr(GateSettings, "has_timed_out", lambda _self: False)  # Let the script finish its runs.
+    monkeypatch.setattr("harness.cli.inputs.gate.WRAP_UP_SECONDS", 3600.0)
+    Path("waiting.py").write_text(f"{BLOCKED_IMPORT}\n\ndef remove(view, name):\n    pass\n")
+    arguments = ("gate", ".", "--runs", "1", "--replays", "0", *EXPIRED)
+    result = ovnswap(*arguments)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert mentions(result.stdout, "waiting.py:3")
+    Path("stop.sh").write_text("#!/bin/bash\nkubectl -n kube-system scale deployment ovn-central --replicas=1\n")
+    result = ovnswap(*arguments)
+    assert result.exit_code == ExitCode.FAILED, result.output
+    assert mentions(result.stdout, "waiting.py:3")
+
+
+def test_gate_starts_no_procedure_long_after_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.cli.inputs.gate.WRAP_UP_SECONDS", 0.0)
+    monkeypatch.setattr("harness.gate.engine.PlanDriver", None)
+    result = ovnswap("gate", "guarded", "--against", "documented", *EXPIRED)
+    assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
+    assert mentions(result.stdout, "time budget")
+
+
+@pytest.mark.parametrize(("is_late", "code"), [(False, ExitCode.OK), (True, ExitCode.INCONCLUSIVE)])
+def test_gate_cannot_pass_if_timeout_stops_checks_after_last_run(
+    monkeypatch: pytest.MonkeyPatch, is_late: bool, code: ExitCode
+) -> None:
+    complete = PlanDriver.complete
+
+    def complete_late(driver: PlanDriver, result: GateResult) -> GateResult:
+        if is_late:
+            monkeypatch.setattr(GateSettings, "has_timed_out", lambda _self: True)
+            driver.settings.should_stop.set_deadline(0.0)
+        return complete(driver, result)
+
+    monkeypatch.setattr(PlanDriver, "complete", complete_late)
+    result = ovnswap("gate", "guarded:remove", "--members", "3", "--runs", "1", "--jobs", "1", "--time-budget", "1h")
+    assert result.exit_code == code, result.output

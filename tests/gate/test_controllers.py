@@ -316,7 +316,9 @@ def test_cause_is_found_despite_random_request_order(jobs: int, monkeypatch: pyt
             1.0,
         )
 
-    monkeypatch.setattr(campaign, "campaign", lambda _, work, *__: [(entry, make_run(entry[4])) for entry in work])
+    monkeypatch.setattr(
+        campaign, "run_programs", lambda _, cases, *__: [(case, make_run(case.request_limit)) for case in cases]
+    )
     for seed in range(50):
         rng = random.Random(seed)
         results = EventResults("dead", EVENTS["dead"], make_run(0), make_run(None))
@@ -683,7 +685,7 @@ def test_gate_interrupted_before_first_run_exits_with_130(tmp_path: Path, monkey
             stop.handle_signal(signal.SIGTERM, None)
         return [*work][:0]
 
-    monkeypatch.setattr(campaign, "campaign", interrupted)
+    monkeypatch.setattr(campaign, "run_programs", interrupted)
     (tmp_path / "events.toml").write_text(SHORT_EVENTS_TOML)
     monkeypatch.chdir(tmp_path)
     result = ovnswap("gate", "events.toml", "--controller", "true")
@@ -699,9 +701,29 @@ def test_gate_reports_faults_skipped_due_to_time_budget(tmp_path: Path, monkeypa
     )
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(single_run, "SETTLE_SECONDS", 200.0)
-    result = ovnswap("gate", "--time-budget", "1s", "events.toml", "--controller", f"{sys.executable} notes.py")
+    run_programs = campaign.run_programs
+
+    def run_and_time_out(function, cases, jobs, stop):
+        yield from run_programs(function, cases, jobs, stop)
+        stop.set_deadline(0.0)
+
+    monkeypatch.setattr(campaign, "run_programs", run_and_time_out)
+    result = ovnswap("gate", "--time-budget", "1h", "events.toml", "--controller", f"{sys.executable} notes.py")
     assert "6 not run" in result.stdout
     assert result.exit_code == 7, result.output
+
+
+@pytest.mark.slow
+@needs_sandbox
+@pytest.mark.parametrize("jobs", ["1", "2"])
+def test_timeout_ends_fault_free_run_of_real_time_controller(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, jobs: str
+) -> None:
+    """Without the timeout, this run takes more than ten minutes."""
+    monkeypatch.chdir(tmp_path)
+    result = ovnswap("gate", "dead", "--controller", "sleep 9999", "--time-budget", "4s", "--jobs", jobs)
+    assert result.exit_code == 7, result.output
+    assert "not tested: dead" in result.stdout
 
 
 @pytest.mark.sampled("the example", 1)

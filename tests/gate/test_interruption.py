@@ -61,10 +61,10 @@ def test_results_before_killed_worker_are_returned() -> None:
         next(results)
 
 
-def test_campaign_pairs_cases_with_results_and_respects_deadline() -> None:
+def test_campaign_pairs_cases_with_results_and_respects_stop() -> None:
     cases = [4, 1, 2, 3]
     assert [*worker_pool.campaign(_die_on_two, cases, 2, worker_pool.never)] == [(4, 4), (1, 1), (2, None), (3, 3)]
-    assert [*worker_pool.campaign(_die_on_two, cases, 1, worker_pool.never, until=0.0)] == []
+    assert [*worker_pool.campaign(_die_on_two, cases, 1, lambda: True)] == []
 
 
 def _is_ignored(number: int) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -16,7 +15,7 @@ from harness.cli.directory_gate import gate_directory
 from harness.cli.gate_output import REPORT_FILES, write_reports
 from harness.cli.inputs import programs
 from harness.cli.inputs.files import is_existing_input
-from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects
+from harness.cli.inputs.gate import GateInput, GateJob, build_program, load_job, load_subjects, supervise_gate
 from harness.cli.inputs.programs import read_file
 from harness.cli.options.budget import depth_option, start_timeout
 from harness.cli.options.common import (
@@ -61,7 +60,6 @@ from harness.pasted.collect import is_cluster_file
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults.catalogue import get_fault
-from harness.rehearsal.worker_pool import connect_workers
 from harness.report import json_data
 from harness.runbooks import reader
 from harness.runbooks.formats.source_file import is_program, is_saved_plan, read_file_start
@@ -300,9 +298,9 @@ def _run_gates(jobs: Sequence[GateJob], options: GateOptions, settings: GateSett
     if options.against is not None:
         settings = replace(settings, pull_request=pull_request)
     results: list[GateResult] = []
-    with connect_workers(options.dask) if options.dask else nullcontext() as pool, stop_on_signals() as stop:
+    with supervise_gate(settings, options.dask) as (supervised, stop):
         for job in jobs:
-            results += job.run(replace(settings, should_stop=stop, pool=pool))
+            results += job.run(supervised)
             if stop.signal_received:
                 break
     results = add_expired_approvals(results, pull_request)

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
@@ -48,6 +48,7 @@ from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.plan import is_python_procedure, load
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.single_run import RunSummary
+from harness.rehearsal.worker_pool import connect_workers
 from harness.report.rehearsal.brief import format_first_failure
 from harness.runbooks.formats.exported_plans import is_export
 from harness.runbooks.formats.source_file import NotARunbook, is_program, is_saved_plan, read_file_start
@@ -56,7 +57,17 @@ from harness.runbooks.stated_nodes import SizeMismatch
 from harness.runbooks.unreached import UnreachedChanges
 from harness.util.files import TextFiles
 from harness.util.phrases import count_noun
-from harness.util.timeout import Stuck, use_deadline
+from harness.util.signals import StopFlag, stop_on_signals
+from harness.util.timeout import WRAP_UP_SECONDS, Stuck, use_deadline
+
+
+@contextmanager
+def supervise_gate(settings: GateSettings, dask: str | None = None) -> Iterator[tuple[GateSettings, StopFlag]]:
+    """Yield ``settings`` with the workers at ``dask``, and with a flag that a signal or the timeout sets."""
+    with connect_workers(dask) if dask else nullcontext() as pool, stop_on_signals() as stop:
+        if settings.budget is not None:
+            stop.set_deadline(settings.started_at + settings.budget + WRAP_UP_SECONDS)
+        yield replace(settings, should_stop=stop, pool=pool), stop
 
 
 @dataclass(frozen=True, slots=True)

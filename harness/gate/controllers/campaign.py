@@ -6,11 +6,10 @@ import os
 import re
 import shlex
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import islice, zip_longest
-from math import inf
 from pathlib import Path
+from typing import NamedTuple
 
 from harness.cluster.spec import ClusterSpec
 from harness.cluster.switches import find_worst_restarts
@@ -32,7 +31,7 @@ from harness.gate.controllers.single_run import (
 )
 from harness.gate.result import VERDICTS_BY_EXIT_CODE, ControllerReport, overall_exit_code
 from harness.invariants.liveness import MAX_STALL_SECONDS
-from harness.rehearsal.worker_pool import campaign, is_cancelled
+from harness.rehearsal.worker_pool import is_cancelled, run_programs
 from harness.report.switch_text import format_run_restarts, serialize_restarts
 from harness.util.durations import format_signed_clock
 from harness.util.files import TextFiles
@@ -40,6 +39,7 @@ from harness.util.phrases import count_noun
 from harness.util.progress import Notify, discard
 from harness.util.quoting import clean, word
 from harness.util.signals import StopFlag, stop_on_signals
+from harness.util.timeout import describe_timeout
 
 DEFAULT_FAULT_RUNS = len(FAULT_DESCRIPTIONS)
 """The default for ``--runs``, the number of fault runs per event. It allows one run for each fault type."""
@@ -81,7 +81,7 @@ class EventResults:
         run_without_controller: The baseline run, which shows what the event does by itself.
         fault_free: The run with the controller and without faults.
         hurt: The runs with the controller and one injected fault each.
-        skipped_fault_runs: The number of fault runs that did not start in time or were killed.
+        skipped_fault_runs: The number of fault runs that timed out or were killed.
         event_argument: The command-line argument that selects only this event.
     """
 
@@ -157,7 +157,7 @@ class CampaignSettings:
     Attributes:
         runs: The number of fault runs per event.
         fault: A single fault to inject instead of these runs, as ``NAME@CHANGE``, or ``none`` for no faults.
-        budget_seconds: The wall-clock seconds after which no more runs start, except for the fault-free ones.
+        budget_seconds: The timeout. It never selects runs.
         options: The command-line arguments that specify the controller and its cluster.
         log_directory: The directory for the controller's output from failed runs.
     """
@@ -219,70 +219,74 @@ def gate_controller(
         spares = spec.node_names()[spec.members :]
         spec = replace(spec, down=spares, deleted=spares)  # Spares are new machines without a Node object.
     with stop_on_signals() as stop:
-        baseline_work = (
-            (candidate, event, spec, None, None) for event in events.values() for candidate in (None, controller)
-        )
-        baseline_runs = [outcome for _, outcome in campaign(_run_controller_case, baseline_work, jobs, stop)]
-        results = list[EventResults]()
-        for (argument, event), without_controller, fault_free in zip(
-            events.items(), baseline_runs[::2], baseline_runs[1::2], strict=False
-        ):
-            if stop.signal_received and not (
-                without_controller and fault_free and not without_controller.stopped and not fault_free.stopped
-            ):
-                continue
-            if without_controller is None or fault_free is None:
-                raise BadInput(
-                    f"a test process for the event {argument} was killed",
-                    why="the machine may have run out of memory",
-                    todo="lower --jobs",
-                )
-            results.append(
-                EventResults(
-                    argument.rpartition(":")[2], event, without_controller, fault_free, event_argument=argument
-                )
-            )
-            notify(f"{results[-1].name}: {_baseline_verdict(results[-1])}")
-        faults_by_event = [
-            [] if result.failed_runs and settings.fault is None else settings.select_faults(result.fault_free.changes)
-            for result in results
+        stop.set_deadline(started_at + settings.budget_seconds if settings.budget_seconds else None)
+        results = _run_without_faults(controller, spec, events, jobs=jobs, stop=stop)
+        for result in results:
+            notify(f"{result.name}: {_baseline_verdict(result)}")
+        cases = [
+            _ControllerCase(index, controller, result.event, spec, fault)
+            for index, result in enumerate(results)
+            if settings.fault is not None or not result.failed_runs
+            for fault in settings.select_faults(result.fault_free.changes)
         ]
-        work: list[RunArguments] = [
-            (controller, result.event, spec, fault, None)
-            for result, event_faults in zip(results, faults_by_event, strict=True)
-            for fault in event_faults
-        ]
-        until = started_at + settings.budget_seconds if settings.budget_seconds else inf
-        fault_runs = iter([outcome for _, outcome in campaign(_run_controller_case, work, jobs, stop, until)])
-        for number, event_faults in enumerate(faults_by_event):
-            completed = tuple(
-                outcome
-                for outcome in islice(fault_runs, len(event_faults))
-                if outcome is not None and not outcome.stopped
-            )
-            results[number] = replace(
-                results[number], hurt=completed, skipped_fault_runs=len(event_faults) - len(completed)
-            )
-        results = add_causes(controller, spec, results, jobs, stop, until)
-        code = (
-            ExitCode.INTERRUPTED
-            if stop.signal_received
-            else overall_exit_code(_event_exit_code(result) for result in results)
-        )
+        fault_runs = list(run_programs(_ControllerCase.run, cases, jobs, stop))
+        for index, result in enumerate(results):
+            completed = tuple(run for case, run in fault_runs if case.event_index == index)
+            selected = sum(case.event_index == index for case in cases)
+            results[index] = replace(result, hurt=completed, skipped_fault_runs=selected - len(completed))
+        results = add_causes(controller, spec, results, jobs, stop)
+    tested = {result.event_argument for result in results}
+    untested = [argument for argument in events if argument not in tested]
+    codes = [*map(_event_exit_code, results), *(ExitCode.INCONCLUSIVE for _ in untested)]
+    code = ExitCode.INTERRUPTED if stop.signal_received else overall_exit_code(codes)
     logs = {settings.log_path(result, outcome): outcome.output for result in results for outcome in result.failed_runs}
-    lines = _format_report(controller, results, code, time.monotonic() - started_at, settings)
+    lines = list(_format_report(controller, results, code, time.monotonic() - started_at, settings))
+    if untested and not stop.signal_received:
+        lines.append(f"not tested: {clean(', '.join(untested))} ({describe_timeout(settings.budget_seconds)})")
     return ControllerReport(
         shlex.split(controller.command)[0], code, tuple(lines), _report_data(controller, results, code, settings), logs
     )
 
 
+class _ControllerCase(NamedTuple):
+    """The arguments of one run, and the position of its event in the list of events."""
+
+    event_index: int
+    controller: Controller | None
+    event: MachineEvent
+    spec: ClusterSpec
+    fault: ControllerFault | None = None
+    request_limit: int | None = None
+
+    def run(self) -> ControllerRun:
+        return run_controller(
+            self.controller, self.event, self.spec, self.fault, stopped=is_cancelled, until=self.request_limit
+        )
+
+
+def _run_without_faults(
+    controller: Controller, spec: ClusterSpec, events: Mapping[str, MachineEvent], *, jobs: int, stop: StopFlag
+) -> list[EventResults]:
+    """Run each event without and with ``controller``. Omit the events that ``stop`` has left incomplete."""
+    cases = [
+        _ControllerCase(index, candidate, event, spec)
+        for index, event in enumerate(events.values())
+        for candidate in (None, controller)
+    ]
+    runs, results = list(run_programs(_ControllerCase.run, cases, jobs, stop)), list[EventResults]()
+    for index, (argument, event) in enumerate(events.items()):
+        match [run for case, run in runs if case.event_index == index]:
+            case [alone, fault_free]:
+                name = argument.rpartition(":")[2]
+                results.append(EventResults(name, event, alone, fault_free, event_argument=argument))
+            case _ if not stop():
+                why = "the machine may have run out of memory"
+                raise BadInput(f"a test process for the event {argument} was killed", why=why, todo="lower --jobs")
+    return results
+
+
 def add_causes(
-    controller: Controller,
-    spec: ClusterSpec,
-    results: Sequence[EventResults],
-    jobs: int,
-    stop: StopFlag,
-    until: float = inf,
+    controller: Controller, spec: ClusterSpec, results: Sequence[EventResults], jobs: int, stop: StopFlag
 ) -> list[EventResults]:
     """Return ``results``, with the request that caused each event's first failed run filled in if it can be found.
 
@@ -300,22 +304,16 @@ def add_causes(
         if failure.end not in UNTRACEABLE_FAILURES
     }
     while pending := {at: search for at, search in searches.items() if search.next_limits(1)}:
-        limits = [
-            (at, limit)
+        cases = [
+            _ControllerCase(at, controller, results[at].event, spec, results[at].failed_runs[0].injected_fault, limit)
             for at, search in pending.items()
             for limit in search.next_limits(max(1, min(MAX_CONCURRENT_SEARCH_RUNS, jobs // len(pending))))
         ]
-        work = [
-            (controller, results[at].event, spec, results[at].failed_runs[0].injected_fault, limit)
-            for at, limit in limits
-        ]
-        for (at, limit), outcome in zip_longest(
-            limits, [outcome for _, outcome in campaign(_run_controller_case, work, jobs, stop, until)]
-        ):
-            if outcome is None or outcome.stopped:
-                searches.pop(at, None)
-            else:
-                pending[at].record_result(limit, outcome)
+        for case, run in list(run_programs(_ControllerCase.run, cases, jobs, stop)):
+            pending[case.event_index].record_result(case.request_limit or 0, run)
+            cases.remove(case)
+        for lost in cases:
+            searches.pop(lost.event_index, None)
     return [
         replace(result, causing_request=searches[at].cause if at in searches else None)
         for at, result in enumerate(results)
@@ -391,13 +389,6 @@ class _CauseSearch:
 def _request_keys(changes: Sequence[RecordedRequest]) -> list[RequestKey]:
     requests = [re.sub(r"ovn-central-[-\w]+", "POD", change.what) for change in changes]
     return [(request, requests[:at].count(request)) for at, request in enumerate(requests)]
-
-
-RunArguments = tuple[Controller | None, MachineEvent, ClusterSpec, ControllerFault | None, int | None]
-
-
-def _run_controller_case(work: RunArguments) -> ControllerRun:
-    return run_controller(*work[:4], stopped=is_cancelled, until=work[4])
 
 
 def _event_exit_code(result: EventResults) -> ExitCode:
