@@ -174,16 +174,18 @@ def test_digest_of_0_9_approves_pull_request_and_older_one_is_expired() -> None:
 
 @pytest.mark.slow
 def test_python_base_runs_own_modules_in_workers_and_repository_is_unchanged(repository: Path) -> None:
+    # The edit also drops the final check. If no run reached the end, the gate would not compare failures with the base.
     source = """from dataclasses import replace
+from itertools import takewhile
 from harness.procedures import guarded
-from .rules import SKIPPED
+from .rules import STOP_AT
 
 def remove(view, name):
     plan = guarded.remove(view, name)
-    return replace(plan, steps=tuple(step for step in plan.steps if SKIPPED not in step.title))
+    return replace(plan, steps=tuple(takewhile(lambda step: STOP_AT not in step.title, plan.steps)))
 """
-    commit_files({"ops/shrink.py": source, "ops/rules.py": 'SKIPPED = "nothing"\n'})
-    commit_files({"ops/rules.py": 'SKIPPED = "from sb"\n'})
+    commit_files({"ops/shrink.py": source, "ops/rules.py": 'STOP_AT = "nothing"\n'})
+    commit_files({"ops/rules.py": 'STOP_AT = "from sb"\n'})
     before = read_tree(repository)
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": ""}
     options = ("--faults", "crash", "--runs", "1", "--jobs", "2", "--replays", "0", "-o", "json")
