@@ -94,7 +94,9 @@ def test_script_runs_only_in_applicable_scenarios() -> None:
     names = ("two-of-five-alive", "chart-puts-node-ips-back", "disk-full")
     known = tuple(corpus.read(DIRECTORY / f"{name}.json") for name in names)
     (script,) = subjects_from_file((RUNBOOKS_DIR / "literal" / "out-of-five.sh").read_bytes(), "out.sh")
-    result = run_gate(script, replace(SINGLE_RUN, corpus=known))
+    result = run_gate(script, replace(SINGLE_RUN, runs=17, corpus=known))
+    (stage,) = [stage for stage in result.stages if stage.name == "corpus"]
+    assert stage.is_complete, "the run limit must not hide a scenario"
     assert ([variant.known_failure for variant in result.variants if variant.known_failure], result.verdict) == (
         ["two-of-five-alive"],
         PASSED,
