@@ -121,7 +121,14 @@ def test_stated_nodes_are_not_ignored_for_file_with_placeholders():
     assert mentions(result.stderr, "remove.md", "<node>")
 
 
-def test_new_node_option_needs_script_that_runs_as_written():
+def test_new_node_option_runs_script_as_written():
+    Path("change.sh").write_text(FIVE_ADDRESSES)
+    command = ("rehearse", "change.sh", "--new-node", "db-d=10.4.0.14", "--new-node", "db-e=10.4.0.15", "--no-faults")
+    implied, explicit = (json.loads(ovnswap(*command, "-o", "json", *as_is).stdout) for as_is in ((), ("--as-is",)))
+    assert implied["reasons"] == explicit["reasons"] != []
+
+
+def test_new_node_option_is_rejected_with_target_node():
     Path("change.sh").write_text(LABEL_EACH)
-    error = error_of(ovnswap("rehearse", "change.sh", "--new-node", "db-d"), BadInput)
+    error = error_of(ovnswap("rehearse", "change.sh", "--new-node", "db-d", "--node", "db-a"), BadInput)
     assert mentions(str(error), "--new-node", "--as-is")

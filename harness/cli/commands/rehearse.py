@@ -210,7 +210,7 @@ _options = combine_options(
     "new_nodes",
     multiple=True,
     metavar="NAME[=ADDRESS]",
-    help="With --as-is: give the lab this spare node, which the script may add. Repeatable.",
+    help="Give the lab this spare node, which the script may add. Implies --as-is. Repeatable.",
 )
 @click.option(
     "--check",
