@@ -12,7 +12,7 @@ from harness.cluster.runs.explanation import Explanation
 from harness.errors import BadInput
 from harness.gate.baselines.compare import compare_steps_by_cluster
 from harness.gate.baselines.inheritance import BaseRuns
-from harness.gate.baselines.runner import BaseRunner, make_baseline_runner
+from harness.gate.baselines.runner import BaseRunner, PlanBaseline
 from harness.gate.baselines.step_changes import StepChanges
 from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.exemptions import PlanExemptions
@@ -181,7 +181,14 @@ class PlanDriver:
             self._skipped = [*skipped, *self._skipped]  # The text report shows only the first few.
 
     def prepare_baseline(self, baseline: Subject) -> tuple[BaseRunner, StepChanges]:
-        return make_baseline_runner(baseline), compare_steps_by_cluster(self.subject, baseline, self._variants)
+        runner: BaseRunner
+        if baseline.is_plan:
+            runner = PlanBaseline(baseline)
+        else:
+            from harness.gate.baselines.script import RunbookBaseline  # Most gates do not need the interpreter.
+
+            runner = RunbookBaseline(baseline)
+        return runner, compare_steps_by_cluster(self.subject, baseline, self._variants)
 
     def run_cases(self, cases: Iterator[Case]) -> Iterator[RunSummary]:
         settings = self.settings

@@ -113,15 +113,6 @@ class PlanBaseline(BaseRunner):
             yield summary
 
 
-def make_baseline_runner(baseline: Subject) -> BaseRunner:
-    """Return the runner for the base of a plan, which is a plan or a parsed runbook."""
-    if baseline.is_plan:
-        return PlanBaseline(baseline)
-    from harness.gate.baselines.script import RunbookBaseline  # Most gates do not need the interpreter.
-
-    return RunbookBaseline(baseline)
-
-
 def is_script_case(case: Case) -> bool:
     return case.request.procedure == ProcedureName.SCRIPT
 
