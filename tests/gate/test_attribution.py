@@ -11,6 +11,7 @@ from ci.pinned import V1_16_2
 from harness.cluster.spec import ClusterSpec
 from harness.gate.script_evaluation import explain_script_failure
 from harness.invariants.base import find_invariant_id
+from harness.rehearsal.verdict import Verdict
 from harness.runbooks.execution.result import INTERPRETED, ScriptRun
 from harness.runbooks.execution.script_run import run_script
 from harness.runner.explain import remedies
@@ -34,9 +35,9 @@ def set_clients(*nodes: str) -> str:
     return f"{K} set env deploy/kube-ovn-controller OVN_DB_IPS={','.join(map(SPEC.address, nodes))}"
 
 
-def run(tmp_path: Path, *lines: str) -> ScriptRun:
+def run(tmp_path: Path, *lines: str, spec: ClusterSpec = SPEC) -> ScriptRun:
     (path := tmp_path / "job.sh").write_text("\n".join([*lines, ""]))
-    return run_script(path, SPEC, execution_method=INTERPRETED)
+    return run_script(path, spec, execution_method=INTERPRETED)
 
 
 HARMFUL_SCRIPTS = {
@@ -118,3 +119,40 @@ def test_fix_for_deleted_database_is_given_only_if_run_shows_deletion(tmp_path: 
 def test_check_is_advised_only_if_script_did_not_check_stopped_node(tmp_path: Path, checked: str, fix: str) -> None:
     result = run(tmp_path, f"ovnswap check stop {checked}", f"ssh {SECOND} reboot", f"ssh {THIRD} reboot")
     assert explain_script_failure(result).fix == fix
+
+
+@pytest.mark.parametrize(
+    ("lines", "verdict"), [((GIVE_UP,), Verdict.REFUSED), ((NOTE, GIVE_UP), Verdict.STUCK), (("true",), Verdict.STUCK)]
+)
+def test_script_refuses_faulty_cluster_only_if_it_fails_without_change(
+    tmp_path: Path, lines: tuple[str, ...], verdict: Verdict
+) -> None:
+    result = run(tmp_path, *lines, spec=replace(SPEC, begin=(("node-loss", SECOND),)))
+    assert result.verdict[0] is verdict
+    assert "no fault was injected" not in " ".join(result.failures)
+
+
+def test_exit_is_unexpected_on_healthy_cluster(tmp_path: Path) -> None:
+    assert "although no fault was injected" in run(tmp_path, GIVE_UP).failures[0]
+
+
+def test_event_log_has_one_entry_for_each_execution_of_line(tmp_path: Path) -> None:
+    restart = f"restart() {{ {K} delete pod -l app=ovn-central; }}"
+    result = run(tmp_path, restart, "restart", "sleep 90", NOTE, "restart")
+    lines = [event.text.partition(":")[0] for event in result.event_log if event.text.startswith("line ")]
+    assert lines == ["line 1", "line 4", "line 1"]
+
+
+def test_fix_for_old_files_names_only_files(tmp_path: Path) -> None:
+    addresses = ",".join(map(SPEC.address, SPEC.node_names()))
+    lines = (
+        f'{K} patch deploy ovn-central -p \'{{"spec":{{"minReadySeconds":30}}}}\'',
+        f"{K} set env deploy/ovn-central NODE_IPS={addresses}",
+        f"{K} rollout status deploy/ovn-central",
+        f"kubectl label node {SPARE} kube-ovn/role=master",
+        f"{K} scale deploy ovn-central --replicas=4",
+        f"{K} rollout status deploy/ovn-central --timeout=3m",
+    )
+    explanation = explain_script_failure(run(tmp_path, *lines, spec=replace(SPEC, begin=(("old-files", SPARE),))))
+    assert explanation is not None
+    assert explanation.fix == "delete the node's old nb and sb files before its pod starts"

@@ -310,7 +310,7 @@ def _explain_broken_server(evidence: ScriptEvidence, host: str, *, has_finished:
             return replace(stop, remedy=remedies.KICK_DEPARTING)
         if stop is not None and (stop.change is not None or stop.fault or last is None):
             return replace(stop, remedy=stop.remedy or remedies.RESTART_OR_KICK)
-        return None if last is None else Cause(last, remedy=remedies.REJOIN_WITHOUT_FILES)
+        return None if last is None else Cause(last, remedy=remedies.KICK_BEFORE_REJOIN)
     if not is_listed:
         return None
     was_voter = any(host in sample.members for sample in evidence.samples)

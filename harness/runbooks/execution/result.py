@@ -136,6 +136,8 @@ class ScriptRun:
     """The host patterns of the Ansible plays that were skipped because they match no host."""
     overlapping_shutdowns: tuple[str, ...] = ()
     """The members that had a pending shutdown at the same time as another member."""
+    has_initial_fault: bool = False
+    """Whether a node was already down or faulty when the script started."""
 
     @property
     def skipped_commands(self) -> tuple[UnsupportedCommand, ...]:
@@ -189,6 +191,9 @@ class ScriptRun:
             unsafe = [problem for problem in earlier if is_safety_violation(problem)]
             return RunFindings(unsafe=(*end.lost, *unsafe) if unsafe else ())
         problems: list[Reason] = [*end.lost, *violations]
+        if self._has_refused and not any(map(is_safety_violation, violations)):
+            # The health problems are the reason for the refusal, and not its result.
+            return RunFindings.from_problems(end.lost, stop=(self._describe_exit(),))
         problems += (problem for problem in end.problems if not self._is_left_by_stop(problem))
         if self.code is None and (problems or not self.has_injected_fault):
             # A script that waits forever for a failed node has not failed, unless the cluster has other problems.
@@ -199,6 +204,12 @@ class ScriptRun:
             return RunFindings.from_problems(problems)
         is_expected = self.has_injected_fault or bool(self.refused)
         return RunFindings.from_problems(problems, stop=() if is_expected else (self._describe_exit(),))
+
+    @property
+    def _has_refused(self) -> bool:
+        """Whether the script exited with an error instead of changing a cluster that was faulty from the start."""
+        has_other_cause = self.has_injected_fault or bool(self.refused)
+        return self.has_initial_fault and bool(self.code) and not self.changes and not has_other_cause
 
     def _is_part_of_recovery(self, violation: Violation) -> bool:
         """Return whether ``violation`` only reports that a recovery replaced the servers, which it does on purpose."""
@@ -222,7 +233,11 @@ class ScriptRun:
         return any(problem.symptom == Symptom.on(UNRESPONSIVE, kick.address) for kick in kicks)
 
     def _describe_exit(self) -> RunNote:
-        text = f"the script exits with code {self.code} although no fault was injected"
+        text = f"the script exits with code {self.code}"
+        if self._has_refused:
+            text += " and leaves the faulty cluster unchanged"
+        elif not self.has_initial_fault:
+            text += " although no fault was injected"
         if self.failed_command is not None:
             text += f"; it fails at {describe_change(self.failed_command)[:MAX_QUOTED_OUTPUT]}"
         elif self.last_call is not None:
@@ -262,9 +277,8 @@ class ScriptRun:
     @property
     def event_log(self) -> tuple[Event, ...]:
         """The event log of the script's changes and the cluster's events."""
-        # One command may delete several pods, so deduplicate by message.
-        change_times = {describe_change(change): change.at for change in reversed(self.changes)}
-        events = [Event(at, text) for text, at in change_times.items()]
+        # One command can send several requests, for example when it deletes the pods that match a label.
+        events = [Event(next(requests).at, text) for text, requests in groupby(self.changes, describe_change)]
         events += [action.event for action in self.container_actions]
         events += [
             Event(mark.at, mark.description) for mark in self.judged.recording.marks if mark.kind is MarkKind.FAULT

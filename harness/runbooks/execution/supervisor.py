@@ -298,6 +298,7 @@ class RunSupervisor:
             has_failed_call=change_log.failed_calls > 0,
             missing_programs=tuple(dict.fromkeys(missing_programs)),
             overlapping_shutdowns=change_log.power.list_overlapping(members),
+            has_initial_fault=bool(self._cluster.spec.down or faulty_nodes(self._cluster.spec)),
             has_stopped_machine=self._actions.has_stopped_machine,
             evidence=self._collect_evidence(changes, tuple(calls.values()), practice_result),
             commands=list_executed_commands(change_log.history or (), program, self._observer),

@@ -111,10 +111,8 @@ CHECK_KICK = Remedy("look up the departing member's ID in each database, and kic
 RESTART_OR_KICK = Remedy(
     "bring each stopped member back (start and uncordon its node, and keep its files), or kick it from nb and sb"
 )
-REJOIN_WITHOUT_FILES = Remedy(
-    "a node can join only if NODE_IPS lists it, its old servers were kicked, and its old nb and sb files were deleted "
-    "before its pod starts"
-)
+KICK_BEFORE_REJOIN = Remedy("kick the node's old servers from nb and sb before it joins again with empty files")
+REJOIN_WITHOUT_FILES = Remedy("delete the node's old nb and sb files before its pod starts")
 KEEP_ROWS = Remedy(
     "keep the members' database files, and keep a running member first in NODE_IPS whenever a pod starts"
 )
