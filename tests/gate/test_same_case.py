@@ -13,12 +13,18 @@ from harness.cluster.spec import ClusterSpec
 from harness.errors import BadInput
 from harness.gate.baselines.case_mapping import ClusterChange, ClusterSettings
 from harness.gate.baselines.compare import MAX_STALL_INCREASE, MAX_ZERO_TOLERANCE_INCREASE, list_regressions
+from harness.gate.baselines.inheritance import BaseRuns
 from harness.gate.baselines.runner import PlanBaseline
 from harness.gate.baselines.script import ProgramBaseline
+from harness.gate.cluster_matrix import ClusterVariant
 from harness.gate.scripts import SCRIPT_REQUEST, Script, infer_program_lab
+from harness.gate.settings import GateSettings, PullRequest
+from harness.gate.stage_runner import build_empty_result
 from harness.gate.subject import Subject, built_in_subjects
+from harness.invariants.base import RunNote
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.initial import LEADS, OLD_FILES
+from harness.rehearsal.verdict import Verdict
 from harness.rehearsal.worker_pool import never
 from tests.support.cli import ovnswap
 from tests.support.gate import succeed
@@ -129,3 +135,30 @@ def test_passed_run_does_not_regress_if_any_run_of_base_is_as_bad():
 
 def test_zero_tolerance_is_not_worse_than_quorum_loss():
     assert not [*list_regressions(replace(BASE, at_zero=219.0), [replace(BASE, without=200.0)])]
+
+
+def test_regression_starts_from_value_in_metrics_of_base(tmp_path):
+    subject = write_program(tmp_path / "a.sh")
+    plain = ClusterVariant(3, "run as it is", has_moved_leader=False, versions=V1_16_2)
+    moved = replace(plain, has_moved_leader=True)
+    assert str(plain) == str(moved)
+    stalls = {Case(SCRIPT_REQUEST): 5.0, Case(SCRIPT_REQUEST, moved=True): 11.0}
+    first, second = (replace(BASE, case=case, stalls=(stall, stall)) for case, stall in stalls.items())
+    base = BaseRuns(subject, subject, lambda *_: [(first.case, first), (second.case, second)], GateSettings())
+    result = build_empty_result(subject, GateSettings(), 0.0)
+    base.add_comparison(result, [("calm", plain, replace(first, stalls=(40.0, 40.0))), ("calm", moved, second)])
+    assert [*result.baseline_metrics.stall_seconds.values()] == [11.0]
+    assert "rose from 11 s to 40 s" in result.regressions[0]
+
+
+def test_unfinished_run_is_untested_only_if_base_fails_too(tmp_path):
+    old = write_program(tmp_path / "a.sh")
+    new = replace(old, data=old.data + b"echo more\n")
+    failed = replace(BASE, verdict=Verdict.STUCK, problems=(RunNote("no progress"),), ends=("1",))
+
+    def explain(base_run):
+        base = BaseRuns(new, old, lambda *_: [(failed.case, base_run)], GateSettings(pull_request=PullRequest()))
+        return base.classify_failures([failed], [failed], never)[failed.case]
+
+    assert explain(BASE) == "the base passes this case"
+    assert explain(failed).startswith("no run reaches the end")

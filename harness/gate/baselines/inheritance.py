@@ -40,6 +40,8 @@ RunBase = Callable[[Sequence[Case], int, Callable[[], bool]], Iterable[tuple[Cas
 _LOST_WRITE_PROPERTIES = frozenset(invariant.id for invariant in CATALOGUE if invariant.reports_lost_writes)
 """The properties that report a lost committed entry or row, or a second cluster, whose writes cannot be merged."""
 
+_UNTESTED_CHANGE = "no run reaches the end of the procedure, so the changed code may be untested"
+
 OTHER_SEEDS = range(101, 109)
 """The seeds of the schedules with which the base repeats a case before its failure counts as new.
 
@@ -80,17 +82,18 @@ class BaseRuns:
 
     def _describe_regressions(self, fault_free: Sequence[_Run]) -> Iterator[str]:
         """Describe the largest regression of each metric in the runs that passed. A failed run is reported anyway."""
-        passed: dict[ClusterVariant, dict[Case, RunSummary]] = {}
+        # Use the same keys as the metrics, so that a regression and the base's metrics give the same value.
+        passed: dict[str, dict[Case, RunSummary]] = {}
         for _, variant, run in fault_free:
             for base in self._results.get(run.case, ()):
                 # A run that failed may have ended early, so its durations are not a standard to meet.
                 if not is_failed_run(base, variant) and base.verdict is not Verdict.VOID:
-                    passed.setdefault(variant, {})[run.case] = base
+                    passed.setdefault(str(variant), {})[run.case] = base
         by_metric: dict[str, list[tuple[Regression, ClusterVariant]]] = {}
         for _, variant, run in fault_free:
-            if run.case in passed.get(variant, ()) and not is_failed_run(run, variant):
+            if run.case in passed.get(str(variant), ()) and not is_failed_run(run, variant):
                 # An edit shifts the elections, so the base's runs with another pace or schedule count too.
-                for regression in list_regressions(run, list(passed[variant].values())):
+                for regression in list_regressions(run, list(passed[str(variant)].values())):
                     by_metric.setdefault(regression.metric, []).append((regression, variant))
         for found in by_metric.values():
             regression, variant = max(found, key=lambda pair: abs(pair[0].now - pair[0].before))
@@ -103,8 +106,9 @@ class BaseRuns:
 
         A run is omitted if ``should_stop`` ended the comparison.
         """
-        if obstacle := self._find_obstacle(all_runs):
+        if obstacle := self._find_obstacle():
             return {run.case: obstacle for run in failed}
+        may_hide_change = not any(map(has_finished, all_runs)) and not has_same_code(self._subject, self.baseline)
         reasons = {run.case: reason for run in failed if (reason := self._explain_without_run(run))}
         others = [run for run in failed if run.case not in reasons]
         self._run_missing([run.case for run in others], self._settings.jobs, should_stop)
@@ -115,7 +119,9 @@ class BaseRuns:
             others, key=lambda run: (len(run.case.planned_faults), run.case.seed is not None, len(run.story))
         ):
             reason = self._explain(run, run.case)
-            if reason and failure_key(run) not in confirmed:
+            if may_hide_change:
+                reason = reason or _UNTESTED_CHANGE
+            elif reason and failure_key(run) not in confirmed:
                 if self._fails_with_other_schedule(run, should_stop):
                     reason = ""
                 else:
@@ -166,14 +172,12 @@ class BaseRuns:
                 return ""
         return reasons[0] if reasons else "the base cannot run this case, or its run is exempt"
 
-    def _find_obstacle(self, all_runs: Sequence[RunSummary]) -> str:
+    def _find_obstacle(self) -> str:
         """Return why a failure of the base would not show that the change is harmless, or ""."""
         pull_request = self._settings.pull_request
         assert pull_request is not None, "only a pull request inherits failures"
         if pull_request.base_directory and (name := find_shared_change(self.baseline, pull_request.base_directory)):
             return f"the base reads the changed {name} too, so no failure is inherited; use a relative import or path"
-        if not any(map(has_finished, all_runs)) and not has_same_code(self._subject, self.baseline):
-            return "no run reaches the end of the procedure, so the changed code may be untested"
         return ""
 
     def _run_missing(self, cases: Sequence[Case], jobs: int, should_stop: Callable[[], bool]) -> None:
