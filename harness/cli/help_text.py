@@ -51,7 +51,7 @@ SHORT_HELP_OPTIONS = {
     "resume": "--reconcile --step --until --yes",
     "abort": "--rollback --yes",
     "lint": "--node --verb --strict --output",
-    "gate": "--against --members --depth --time-budget --runs --faults --replays --report --verbose",
+    "gate": "--base --against --members --depth --time-budget --runs --faults --replays --report --verbose",
     "lab": "--members --speed --game-day --report",
 }
 """The options that ``-h`` shows in addition to the common ones. Commands that are not listed show all options."""

@@ -201,6 +201,8 @@ class GateResult:
     helm_assumptions: tuple[Assumption, ...] = field(default=(), kw_only=True)
     """The assumptions under which the lab simulated the program's Helm upgrades."""
     depth: Depth = Depth.STANDARD
+    has_run_limit: bool = field(default=False, kw_only=True)
+    """Whether ``--runs`` shortened the list of cases."""
     has_missing_runs: bool = False
     """Whether a selected case or its run on the base has no result, for example after a timeout."""
     coverage: tuple[int, int] = (0, 0)

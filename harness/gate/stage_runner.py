@@ -298,6 +298,7 @@ class StageRunner:
             unrepeatable_runs=self._unrepeatable_count,
             coverage=(len(self._covered), combinations),
             selection=self._settings.selection,
+            has_run_limit=self._settings.runs is not None,
             handover_runs=len(handovers),
             skipped_steps=tuple(dict.fromkeys(step for skipped in handovers for step in skipped)),
         )

@@ -144,3 +144,48 @@ def test_unchanged_line_is_related_to_edit_of_its_variable_or_caller():
 def test_deleted_last_line_is_reported_inside_file():
     edits = find_edits(("run.sh", "plane2\nsettle\n", "plane2\n"))
     assert edits.find_edit(None, SourceLine("old/run.sh", 9)) == ("new/run.sh", 8)
+
+
+def test_moved_line_is_reported_at_new_position():
+    backup = SCRIPT.splitlines(keepends=True)[4]
+    edits = find_edits(("run.sh", backup, ""), ("run.sh", "plane2\nsettle\n", f"plane2\nsettle\n{backup}"))
+    assert edits.find_edit(SourceLine("new/run.sh", 9), SourceLine("old/run.sh", 5)) == ("new/run.sh", 9)
+
+
+SLICED_MODULE = """from dataclasses import replace
+
+from harness.procedures import guarded, steps
+
+
+def remove(view, node):
+    plan = guarded.remove(view, node)
+    others = [step for step in plan.steps if not isinstance(step, steps.Remove)]
+    kicks = [step.database for step in plan.steps if isinstance(step, steps.Remove)]
+    rolled = next(index for index, step in enumerate(plan.steps) if isinstance(step, steps.Remove))
+    ordered = [
+        *others[:3],
+        *others[3:5],
+        *others[5:rolled],
+        *(steps.Remove(database, plan.old.address) for database in kicks),
+        *others[rolled:],
+    ]
+    return replace(plan, steps=tuple(ordered))
+"""
+
+
+@pytest.mark.slow
+def test_reports_of_function_agree_on_moved_step_and_advise_revert():
+    kick = SLICED_MODULE.splitlines(keepends=True)[14]
+    edits = ("shrink.py", kick, ""), ("shrink.py", "        *others[3:5]", f"{kick}        *others[3:5]")
+    write_versions({"shrink.py": SLICED_MODULE}, *edits)
+    Path("old").rename("shrink_old")
+    Path("new").rename("shrink_new")
+    versions = "shrink_new.shrink:remove", "--against", "shrink_old.shrink:remove"
+    output = ovnswap("gate", *versions, *OPTIONS, "--replays", "0", "--report", "report").stdout
+    location = "shrink_new/shrink.py:13"
+    assert f"cause: {location}: " in output
+    assert f"\n{location}: error: " in output
+    assert f"  fix: revert the change at {location} (" in output
+    summary = Path("report/summary.md").read_text()
+    assert f"**Line:** {location}\n" in summary
+    assert f"**Fix:** revert the change at {location} (" in summary

@@ -13,6 +13,7 @@ from harness.gate.result import GateMetrics, GateResult, StageResult
 from harness.gate.settings import CaseSelection, Shard
 from harness.gate.subject import built_in_subjects
 from harness.procedures import guarded, steps
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.statistics import SkippedHandovers
 from harness.report.page import render
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
@@ -100,3 +101,18 @@ def test_command_announces_first_failure_and_ends_with_its_replay(arguments: tup
     ending = result.stdout.splitlines()[-3:]
     assert [line.split(":")[0] for line in ending] == ["verdict", "cause", "next"]
     assert ovnswap(*ending[-1].split()[2:]).exit_code == 1
+
+
+@pytest.mark.parametrize("has_run_limit", [False, True])
+def test_next_command_mentions_runs_only_if_it_was_given(has_run_limit: bool) -> None:
+    advice = format_briefly(replace(PASS, depth=Depth.QUICK, has_run_limit=has_run_limit))[-1]
+    assert ("--depth standard" in advice, "--runs" in advice) == (True, has_run_limit)
+
+
+def test_limits_say_whose_steps_finished_interrupted_runs() -> None:
+    lines = format_briefly(replace(PASS, handover_runs=4))
+    assert "limits: ovnswap's built-in steps, not yours, finished 4 interrupted runs" in lines
+
+
+def test_short_help_lists_base_option() -> None:
+    assert "\n  --base REF " in ovnswap("gate", "--help").stdout

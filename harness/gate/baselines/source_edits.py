@@ -79,16 +79,21 @@ class SourceEdits:
         self._edits = [edit for old, new in pairs for edit in _compare(old, new) if edit.code]
 
     def find_edit(self, source: SourceLine | None, baseline_source: SourceLine | None = None) -> SourceLine | None:
-        """Return the edit of the baseline's line ``baseline_source``, or of the line ``source``, or None."""
-        if baseline_source is not None:
-            for edit in self._edits:
-                if edit.old.is_file_of(baseline_source) and baseline_source.line in edit.removed:
-                    return edit.find_replacement(baseline_source.line)
+        """Return the edit of the baseline's line ``baseline_source``, or of the line ``source``, or None.
+
+        A line that was moved to ``source`` is reported at its new position.
+        """
+        added, added_text = None, None
         if source is not None:
             for edit in self._edits:
                 if edit.new.is_file_of(source) and source.line in edit.added:
-                    return SourceLine(edit.new.name, source.line)
-        return None
+                    added, added_text = SourceLine(edit.new.name, source.line), edit.new.lines[source.line - 1].strip()
+        if baseline_source is not None:
+            for edit in self._edits:
+                if edit.old.is_file_of(baseline_source) and baseline_source.line in edit.removed:
+                    is_moved = edit.old.lines[baseline_source.line - 1].strip() == added_text
+                    return added if is_moved else edit.find_replacement(baseline_source.line)
+        return added
 
     def find_related_edit(
         self, source: SourceLine | None, baseline_source: SourceLine | None = None

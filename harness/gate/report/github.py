@@ -21,6 +21,7 @@ from harness.gate.report.text import (
     describe_base_failure,
     describe_exempt_runs,
     describe_problem,
+    explain_failure,
     format_accepted_failures,
     format_approval,
     format_exemptions,
@@ -37,6 +38,7 @@ from harness.gate.report.text import (
     locate_failure,
     locate_finding,
     suggest_next_command,
+    suggest_revert,
 )
 from harness.gate.report.verdict import (
     count_failed_runs,
@@ -79,6 +81,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             shown = events[max(0, first + 1 - ANNOTATION_EVENT_LINES) : first + 1]
             excerpt = [format_event(event).strip() for event in shown]
             lines = [format_failure_headline(failure), *(explanation_lines(failure.shortest_run) or excerpt)]
+            lines += [f"fix: {revert}"] if (revert := suggest_revert(result, failure)) else []
             lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
             lines += [
                 f"replay: {format_replay_command(result, failure.shortest_run.case)}",
@@ -227,7 +230,7 @@ def _format_details(result: GateResult) -> Iterator[str]:
         yield from (
             *_code_block(
                 [
-                    *explanation_lines(failure.shortest_run),
+                    *explain_failure(result, failure),
                     *event_log_lines(failure.shortest_run),
                     *format_real_replay(failure),
                     f"replay: {format_replay_command(result, failure.shortest_run.case)}",
@@ -317,7 +320,7 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
         yield _format_item("Why it is not inherited", failure.base_difference)
     if base := describe_base_failure(failure):
         yield _format_item("Base", base)
-    yield _format_item("Fix", fix or _UNKNOWN_FIX)
+    yield _format_item("Fix", fix or suggest_revert(result, failure) or _UNKNOWN_FIX)
     yield _format_item("Replay", failure.lab_nodes)
     yield from _format_code([format_replay_command(result, run.case)], "sh")
 

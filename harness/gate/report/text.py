@@ -24,6 +24,7 @@ from harness.gate.report.verdict import (
     count_failed_runs,
     count_fault_free_failures,
     describe_accepted_failures,
+    describe_handovers,
     describe_outcome,
     describe_tested,
     list_accepted_failures,
@@ -45,6 +46,7 @@ from harness.gate.settings import ALL_CASES
 from harness.project.find import CONFIG_FILE
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
+from harness.rehearsal.depth import Depth
 from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command
@@ -189,7 +191,9 @@ def _describe_main_cause(result: GateResult) -> str:
         failure = result.failures[0]
         if result.subject.file:  # A script's explanation covers only the quorum loss, which may not be the worst part.
             return f"{format_location(result, failure.line, failure.file)}: {_describe_with_script_error(failure)}"
-        return _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
+        cause = _describe_stuck_step(failure) or describe_cause(failure.shortest_run)
+        # The cause names the line of the step that failed, which is often not the line that was edited.
+        return cause if result.edit is None else f"{locate_failure(result, failure)}: {cause}"
     if result.errors:
         return f"{locate_finding(result, result.errors[0])}: {result.errors[0].rule}: {result.errors[0].seen}"
     return result.reasons[0]
@@ -215,8 +219,9 @@ def suggest_next_command(result: GateResult) -> str:
     if result.verdict == PASSED:
         if any(run.problem for run in result.other_releases):
             return f"next: state your releases in {CONFIG_FILE}, or with --kube-ovn and --kubernetes; -v for details"
-        if not result.has_first_round:
-            return "next: for every fault at every step, use --depth standard without --runs; -v for details"
+        if not result.has_first_round and (result.has_run_limit or result.depth is Depth.QUICK):
+            options = "--depth standard without --runs" if result.has_run_limit else "--depth standard"
+            return f"next: for every fault at every step, use {options}; -v for details"
     elif commands := [*_next_command_lines(result), *_advise_on_unsupported(result)]:
         return commands[0]
     elif result.errors:
@@ -377,7 +382,7 @@ def list_verdict_limits(result: GateResult) -> list[str]:
         limits.append(result.waiver_description)
     if result.handover_runs:
         skipped = f", and skipped: {', '.join(result.skipped_steps)}" if result.skipped_steps else ""
-        limits.append(f"the guarded procedure finished {count_noun(result.handover_runs, 'run')}{skipped}")
+        limits.append(describe_handovers(result) + skipped)
     if result.approval:
         approved = "change" if result.approved_failures or result.approved_gaps else "difference from the baseline"
         limits.append(f"the {approved} is approved in {result.approval}")
@@ -410,7 +415,7 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
     yield f"{format_location(result, failure.line, failure.file)}: {format_failure_headline(failure)}"
     if not details:
         yield f"  on {failure.variant.description}"
-    yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
+    yield from (f"  {line}" for line in explain_failure(result, failure))
     if failure.base_difference:
         yield f"  not inherited: {clean(failure.base_difference)}"
     if details:
@@ -426,7 +431,32 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
 
 
 def locate_finding(result: GateResult, finding: LintFinding) -> str:
-    return f"{finding.file}:{finding.line}" if result.subject.file else f"step {finding.line}"
+    """Return ``FILE:LINE`` of a finding, or else the number of its step."""
+    if result.subject.file:
+        return f"{finding.file}:{finding.line}"
+    if isinstance(finding, ComparisonFinding) and finding.source is not None:
+        file, line = finding.source
+        return f"{file}:{line}"
+    return f"step {finding.line}"  # Lint's own message names the source line.
+
+
+def suggest_revert(result: GateResult, failure: FailureMode) -> str:
+    """Return the fix for a new failure that has no standard fix, or "" if no step differs from the baseline's."""
+    explanation = failure.shortest_run.explanation
+    if failure not in result.failures or (explanation is not None and explanation.fix):
+        return ""
+    for finding in result.errors:
+        if isinstance(finding, ComparisonFinding):
+            return clean(f"revert the change at {locate_finding(result, finding)} ({finding.seen})")
+    return ""
+
+
+def explain_failure(result: GateResult, failure: FailureMode) -> list[str]:
+    """Return the lines that explain the shortest run of ``failure``, including its fix if one is known."""
+    lines = explanation_lines(failure.shortest_run)
+    if revert := suggest_revert(result, failure):
+        lines.append(f"fix: {revert}")
+    return lines
 
 
 def _finding_line(result: GateResult, finding: LintFinding, *, details: bool) -> str:
