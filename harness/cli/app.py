@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 import click
 
 from harness import __version__
+from harness.cli.help_text import HelpContext
 from harness.cli.interrupts import START_TIME_KEY, interruptible
 from harness.cli.output import error_lines, print_message
 from harness.cli.suggestions import ARGUMENTS_KEY, add_cluster_arguments
@@ -90,6 +91,8 @@ SUGGESTED_COMMANDS = {
 
 class Application(click.Group):
     """The root command group. It reports errors in one line and exits with a :class:`harness.errors.ExitCode`."""
+
+    context_class = HelpContext
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*COMMANDS, *self.commands})

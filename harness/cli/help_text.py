@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import click
 
 KUBE_SECTION, LAB_SECTION = "Real cluster (--backend kube)", "Lab (--backend sim or ovsdb)"
@@ -70,7 +72,45 @@ def _show_all(context: click.Context, _parameter: click.Parameter, is_set: bool)
 _HELP_ALL = click.Option(["--help-all"], is_flag=True, is_eager=True, expose_value=False, callback=_show_all)
 
 
-class SectionCommand(click.Command):
+_NON_BREAKING_HYPHEN = "\u2011"
+
+
+def _protect_hyphens(text: str) -> str:
+    return text.replace("-", _NON_BREAKING_HYPHEN)
+
+
+class _WholeWordFormatter(click.HelpFormatter):
+    """A formatter that never breaks a line inside an option, a fault name or another hyphenated word.
+
+    click has no setting for this, so the hyphens are replaced while it wraps the text.
+    """
+
+    def write_usage(self, prog: str, args: str = "", prefix: str | None = None) -> None:
+        super().write_usage(prog, _protect_hyphens(args), prefix)
+
+    def write_text(self, text: str) -> None:
+        super().write_text(_protect_hyphens(text))
+
+    def write_dl(self, rows: Iterable[tuple[str, str]], col_max: int = 30, col_spacing: int = 2) -> None:
+        super().write_dl([(term, _protect_hyphens(text)) for term, text in rows], col_max, col_spacing)
+
+    def getvalue(self) -> str:
+        return super().getvalue().replace(_NON_BREAKING_HYPHEN, "-")
+
+
+class HelpContext(click.Context):
+    """The context class of every command, which selects the formatter of its help."""
+
+    formatter_class = _WholeWordFormatter
+
+
+class HelpCommand(click.Command):
+    """A command whose help is wrapped only between words."""
+
+    context_class = HelpContext
+
+
+class SectionCommand(HelpCommand):
     """A command with a short help (``-h``) and a full help (``--help-all``).
 
     The short help shows examples and the options in :data:`SHORT_HELP_OPTIONS`. The full help shows all options,
@@ -123,6 +163,8 @@ class SectionCommand(click.Command):
 
 class SectionGroup(SectionCommand, click.Group):
     """A :class:`SectionCommand` with subcommands."""
+
+    command_class: type[click.Command] | None = HelpCommand
 
 
 def _owning_command(context: click.Context) -> str:

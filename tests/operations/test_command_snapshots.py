@@ -10,6 +10,7 @@ import itertools
 import re
 import shutil
 import socket
+import textwrap
 from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
@@ -46,6 +47,11 @@ OFFLINE = {
     "convert": ("convert", "missing.backup", "new.backup"),
     "init": ("init",),
     "lab": ("lab", "event"),
+}
+#: Command lines whose output has long sentences with node names, options and fault names.
+WRAPPED = {
+    **{name: OFFLINE[name] for name in ("status", "explain", "plan", "check", "apply", "lint", "gate")},
+    "rehearse": ("rehearse", *REMOVE, "--faults", "says-unready", "--runs", "4", "--jobs", "1", "-v"),
 }
 #: Command lines for a cluster on which a removal was killed, in the order in which they run.
 AFTER_KILLED_RUN = {
@@ -113,16 +119,21 @@ def without_ovs() -> Iterator[None]:
         yield
 
 
-@pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
-def test_help_matches_snapshot(name: str) -> None:
+def read_help(name: str) -> str:
     command, context = cli, click.Context(cli, info_name="ovnswap", **cli.context_settings)
     if name != "ovnswap":
         command = cli.get_command(context, name)
         context = click.Context(command, context, name)
+    return "\n".join(help_pages(command, context))
+
+
+@pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
+def test_help_matches_snapshot(name: str) -> None:
+    path = name if name == "ovnswap" else f"ovnswap {name}"
     # Subcommands share most options, so each paragraph or option is recorded only where it first appears.
-    entries = re.split(r"(?m)^(?=\S|  -)", "\n".join(help_pages(command, context)))
+    entries = re.split(r"(?m)^(?=\S|  -)", read_help(name))
     text = "".join({" ".join(entry.split()): entry for entry in entries}.values())
-    check(f"commands/{name}.help.txt", f"Help of {context.command_path}, without repeated entries", text)
+    check(f"commands/{name}.help.txt", f"Help of {path}, without repeated entries", text)
 
 
 @pytest.mark.parametrize("name", OFFLINE)
@@ -157,6 +168,31 @@ def test_backup_output_matches_snapshot(operators: Operators, tmp_path: Path) ->
     arguments = ("backup", "--backups", "backups", "--keep", "1")
     operators.type(*arguments)
     record("backup", arguments, operators.type(*arguments), tmp_path)
+
+
+@pytest.fixture
+def split_words(monkeypatch: pytest.MonkeyPatch) -> set[str]:
+    """Collect the word fragments that line wrapping produces, in ovnswap or in click."""
+    wrap = textwrap.TextWrapper.wrap
+    fragments = set[str]()
+
+    def wrap_and_compare(wrapper: textwrap.TextWrapper, text: str) -> list[str]:
+        lines = wrap(wrapper, text)
+        words = f"{wrapper.initial_indent}{text} {wrapper.subsequent_indent}".split()
+        fragments.update(set(" ".join(lines).split()).difference(words))
+        return lines
+
+    monkeypatch.setattr(textwrap.TextWrapper, "wrap", wrap_and_compare)
+    return fragments
+
+
+@pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
+def test_command_keeps_words_whole_at_80_columns(name: str, split_words: set[str]) -> None:
+    read_help(name)
+    if name in WRAPPED:
+        result = ovnswap(*WRAPPED[name])
+        assert result.stdout, result.stderr
+    assert not {word for word in split_words if not word.endswith("...")}  # click abbreviates long summaries.
 
 
 def test_every_command_has_output_snapshot() -> None:

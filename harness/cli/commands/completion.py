@@ -8,6 +8,8 @@ from typing import NoReturn
 import click
 from click.shell_completion import ShellComplete, get_completion_class
 
+from harness.cli.help_text import HelpCommand
+
 SHELLS = ("bash", "zsh", "fish")
 COMPLETION_VARIABLE = "_OVNSWAP_COMPLETE"
 """The environment variable that requests completions from click."""
@@ -15,7 +17,7 @@ NO_FILES, FILES = 4, 0
 """The codes that are printed after the completions, to tell kubectl whether to also complete file names."""
 
 
-@click.command()
+@click.command(cls=HelpCommand)
 @click.argument("shell", type=click.Choice(SHELLS))
 @click.pass_context
 def completion(context: click.Context, shell: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -12,7 +11,8 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import ExemptDamage, Stall
-from harness.report.rehearsal.brief import WIDTH, Remark
+from harness.report.layout import wrap_text
+from harness.report.rehearsal.brief import Remark
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
@@ -99,7 +99,7 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
         for planned_fault in row.stall.case.planned_faults:
             description = catalogue.get_fault(planned_fault.fault_name).description
             fault = f"{planned_fault.fault_name} at {describe_step(rehearsal, planned_fault)}: {description}"
-            yield from textwrap.wrap(fault, WIDTH, initial_indent=indent, subsequent_indent=indent)
+            yield from wrap_text(fault, indent)
         if row.stall.needs_rerun and not row.stall.needs_repair:
             yield f"{indent}{ENDED_BY_RERUN}"
         if row.stall.case.planned_faults:
