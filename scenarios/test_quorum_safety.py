@@ -1,7 +1,7 @@
 """Property tests: removing, adding or replacing an ovn-central node never costs quorum or data.
 
 ovn-central runs two Raft clusters, the databases nb and sb, with one server of each on every member node. A database
-has quorum while a majority of its voters is running. Its *quorum margin* is the number of further servers that could
+has quorum while a majority of its voters is running. Its *fault tolerance* is the number of further servers that could
 fail: 1 for three healthy voters, 0 while one of them restarts, and -1 when quorum is lost.
 
 For each procedure, Hypothesis generates

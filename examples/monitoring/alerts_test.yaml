@@ -34,7 +34,7 @@ tests:
               description: Run `ovnswap status` for the cause and the fix. Do not delete any database files.
       - {alertname: OvnDatabaseCannotTolerateFailure, eval_time: 30m, exp_alerts: []}
 
-  - name: lost failure tolerance raises an alert only if it outlasts a rollout
+  - name: lost fault tolerance raises an alert only if it outlasts a rollout
     interval: 1m
     input_series:
       - {series: 'ovnswap_collection_timestamp_seconds', values: 0+60x40}

@@ -41,6 +41,8 @@ QUOTED_ERROR = Symptom("quoted error")
 """The symptom of a violation that quotes the error of a procedure, which can be a user's program."""
 WRITE_STALL = Symptom("write stall")
 """The symptom of a write stall above the limit."""
+QUORUM_LOST = Symptom("quorum lost")
+"""The symptom of a database that had no quorum for some time."""
 FAILED_SCRIPT = Symptom("failed script")
 """The symptom of a script that exits with an error although no fault was injected."""
 ENDLESS_SCRIPT = Symptom("endless script")

@@ -28,7 +28,7 @@ from harness.procedures.plan import Plan
 from harness.procedures.rules.client_ports import add_port_probes
 from harness.report.status import IncompleteChange, build_status_report
 from harness.report.status_text import status_lines
-from harness.report.wording import format_margins
+from harness.report.wording import TOLERANCE, format_margins
 from harness.runner.end_check import EndCheckResult, check_end_state, wait_until_settled
 from harness.runner.evaluation import NO_STALL_LIMIT, StallLimit, await_service
 from harness.runner.recorder import RunRecorder
@@ -66,7 +66,7 @@ NO_PLAN = Plan("practice", "practice", None, None, ())
 
 @dataclass(frozen=True, slots=True)
 class PracticeResult:
-    """The result of a session. ``lowest_tolerance`` is the lowest observed failure tolerance of each database."""
+    """The result of a session. ``lowest_tolerance`` is the lowest observed fault tolerance of each database."""
 
     end: EndCheckResult
     history: History
@@ -180,7 +180,7 @@ class PracticeSession:
             seen = clean(f"{record.description}, by {record.who}" + f", at step {record.step}" * bool(record.step))
             change = IncompleteChange(seen, "wait for the run to finish, or if it has died: ovnswap status", live=True)
         lines = status_lines(build_status_report(view, files, change))
-        tolerance = f"server failures that nb/sb can tolerate: {format_margins(self._margins)}"
+        tolerance = f"{TOLERANCE} of nb/sb: {format_margins(self._margins)}"
         return {"lines": [*lines, f"client:  last write acknowledged: {writes}; {tolerance}"]}
 
     def end(self, limit: StallLimit = NO_STALL_LIMIT, *, finished: bool = True) -> PracticeResult:

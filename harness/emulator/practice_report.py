@@ -16,7 +16,7 @@ from harness.emulator.sandbox.unsupported import assess_unsupported
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.run_outcome import client_lines, end_lines, summary_table
 from harness.report.switch_text import format_run_restarts
-from harness.report.wording import INCONCLUSIVE_OUTCOME, format_margin
+from harness.report.wording import INCONCLUSIVE_OUTCOME, LOWEST_TOLERANCE, format_tolerance
 from harness.util.durations import format_signed_clock
 from harness.util.quoting import clean
 
@@ -96,8 +96,8 @@ def summary_lines(
                 f"starting at {format_signed_clock(started)}{cause}"
             )
     output += client_lines(result.history, result.end)
-    worst = ", ".join(f"{name} {format_margin(value)}" for name, value in result.lowest_tolerance.items())
-    output += [f"worst:   lowest observed failure tolerance: {worst}"]
+    worst = format_tolerance(result.lowest_tolerance)
+    output += [f"worst:   {LOWEST_TOLERANCE}: {worst}"]
     output += format_run_restarts(result.switch_restarts)
     return output + end_lines(result.end)
 

@@ -26,7 +26,7 @@ from harness.report.layout import HELM_COMMAND
 from harness.report.plan_impact import CLUSTER_OPTIONS, describe_lasting_effects, format_workload_impact
 from harness.report.plan_text import describe_hazards
 from harness.report.status_text import check_lines
-from harness.report.wording import format_lowest_tolerance, format_margin, subject
+from harness.report.wording import LOWEST_TOLERANCE, TOLERANCE, format_lowest_tolerance, format_tolerance, subject
 from harness.util.durations import format_minutes
 from harness.util.quoting import clean
 
@@ -135,9 +135,9 @@ def _step_section(
         out += [f"{escape_prose(hint[0].upper() + hint[1:])}."] if line.until else []
     out += ["```"] if in_code_block else []
     out.append(f"- [ ] Done when: {escape_prose(step.done_when(view))} (within {step.deadline:g} s)")
-    after = ", ".join(f"{name} {format_margin(value)}" for name, value in row.after.items())
-    during = ", ".join(f"{name} {format_margin(value)}" for name, value in row.during.items())
-    out.append(f"- Failures tolerated: {after}" + (f" (during the step: {during})" if during != after else ""))
+    after = format_tolerance(row.after)
+    during = format_tolerance(row.during)
+    out.append(f"- {TOLERANCE.capitalize()}: {after}" + (f" (during the step: {during})" if during != after else ""))
     if not row.is_safe_point:
         alternative = ", or follow the rollback now" if rollback.restores_members else ""
         out.append(f"- **Do not stop here.** Continue with the next step immediately{alternative}.")
@@ -202,5 +202,5 @@ def _impact_lines(
             pause = f"Writes pause for about {waits} (simulated; some runs and real clusters pause longer)."
         yield f"The change takes about {format_minutes(times.total)}. {pause}"
     if rows:
-        yield f"Server failures tolerated in the worst case: {format_lowest_tolerance(rows)}"
+        yield f"{LOWEST_TOLERANCE.capitalize()}: {format_lowest_tolerance(rows)}"
     yield from format_workload_impact(plan, view)

@@ -382,7 +382,7 @@ class GateResult:
     def reasons(self) -> tuple[str, ...]:
         """The reasons for a failed verdict, with the most severe first."""
         messages = [
-            f"{count_noun(failure.count, 'run')} ended {failure.verdict.value}: {failure.description}"
+            f"{count_noun(failure.count, 'run')} failed ({failure.shortest_run.outcome}): {failure.description}"
             for failure in self.failures
         ]
         messages += self.regressions

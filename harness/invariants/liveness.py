@@ -14,7 +14,15 @@ from harness.cluster.client_history import History
 from harness.cluster.client_lists import find_unserved_list
 from harness.cluster.client_port_probes import PortProbe
 from harness.cluster.client_ports import find_port_problems, list_serving_members
-from harness.cluster.problems import LOG_LAG, NO_LEADER, NO_WRITES_PERIOD, QUOTED_ERROR, WRITE_STALL, Symptom
+from harness.cluster.problems import (
+    LOG_LAG,
+    NO_LEADER,
+    NO_WRITES_PERIOD,
+    QUORUM_LOST,
+    QUOTED_ERROR,
+    WRITE_STALL,
+    Symptom,
+)
 from harness.invariants.actions import Ending
 from harness.invariants.base import EndState, Grade, Invariant, Violation, ViolationKind
 from harness.invariants.procedure.quorum import WorstMargin
@@ -271,7 +279,7 @@ class WriteOutage(NamedTuple):
         if self.lost_quorum_at is not None:
             text = f"{self.database} lost quorum at {format_clock(self.lost_quorum_at)}"
             text += f", and acknowledged no writes for {self.seconds:.0f} s"
-            return Violation(WorstMargin.id, text, self.database, symptom=Symptom("quorum lost"))
+            return Violation(WorstMargin.id, text, self.database, symptom=QUORUM_LOST)
         text = f"{self.database} acknowledged no writes for {self.seconds:.0f} s without a fault"
         text += f" (limit: {self.limit:g} s)"
         return Violation(Terminates.id, text, self.database, symptom=WRITE_STALL)

@@ -51,6 +51,7 @@ from harness.rehearsal.verdict import (
     Oracle,
     Verdict,
     departing_and_joining_nodes,
+    name_outcome,
 )
 from harness.rehearsal.waiver import StallWaiver
 from harness.runner import Pace, Progress
@@ -187,6 +188,11 @@ class RunSummary:
         return tuple(filter(None, map(find_violation, self.problems)))
 
     @property
+    def outcome(self) -> str:
+        """The verdict as human-readable output names it."""
+        return name_outcome(self.verdict, self.problems)
+
+    @property
     def has_failed(self) -> bool:
         return self.verdict in FAILING_VERDICTS
 
@@ -222,7 +228,7 @@ def run_recorded(case: Case, backend: str = "sim") -> tuple[RunSummary, Recordin
     """
     recorder = RunRecorder()
     summary, history = _run_in_new_lab(case, backend, case.tape(), recorder, tell=True)
-    recording = recorder.recording(backend, summary.verdict.value, summary.reasons, history)
+    recording = recorder.recording(backend, summary.outcome, summary.reasons, history)
     return summary, replace(recording, explanation=summary.explanation)
 
 

@@ -11,8 +11,9 @@ from harness.cluster import DATABASES, ClusterView
 from harness.cluster.client_history import History
 from harness.cluster.faults import FaultKind
 from harness.cluster.forecast import Forecast
-from harness.cluster.problems import QUOTED_ERROR, HealthProblem, Symptom
+from harness.cluster.problems import QUORUM_LOST, QUOTED_ERROR, WRITE_STALL, HealthProblem, Symptom
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb, ProcedureName
+from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.errors import BadInput, NothingToDo, WaitTimeout
 from harness.executor import Capability, LabExecutor
 from harness.invariants import CATALOGUE, EndState, Grade, Invariant, Monitor, RunContext, Violation, rate_damage
@@ -44,7 +45,7 @@ class Verdict(Enum):
     - ``DONE`` passes: the procedure finished, and all invariants held.
     - ``REFUSED`` passes: the procedure declined to start or continue, and did not violate a safety invariant.
     - ``UNSAFE`` fails: a safety invariant was violated.
-    - ``STUCK`` fails: the run was safe, but did not reach the expected final state.
+    - ``STUCK`` fails: the run was safe, but did not reach the expected final state, or stalled writes for too long.
     - ``VOID`` proves nothing, because the fault had no effect.
     - ``LAID`` is a failure that the same fault also causes without a procedure (:mod:`harness.rehearsal.control_run`).
       It is assigned after the run, and counts as neither a pass nor a failure of the procedure.
@@ -56,6 +57,11 @@ class Verdict(Enum):
     LAID = "laid"
     STUCK = "stuck"
     UNSAFE = "unsafe"
+
+    @property
+    def label(self) -> str:
+        """The word for this verdict in human-readable output. JSON uses the value."""
+        return {Verdict.VOID: "no effect", Verdict.LAID: "exempt"}.get(self, self.value)
 
 
 FAILING_VERDICTS = (Verdict.UNSAFE, Verdict.STUCK)
@@ -108,6 +114,17 @@ def give_verdict(findings: RunFindings) -> tuple[Verdict, tuple[Reason, ...]]:
     if findings.leftovers:
         return Verdict.STUCK, reasons
     return (Verdict.DONE if findings.stop is None else Verdict.REFUSED), reasons
+
+
+def name_outcome(verdict: Verdict, problems: Sequence[Reason]) -> str:
+    """Return the outcome of a run for human-readable output.
+
+    A write stall alone gives the verdict ``STUCK``, but that word would mislead, because the run has finished.
+    """
+    symptoms = {problem.symptom for problem in problems}
+    if verdict is Verdict.STUCK and symptoms and symptoms <= {WRITE_STALL, QUORUM_LOST}:
+        return STALL_OUTCOME
+    return verdict.label
 
 
 class Oracle:
@@ -212,7 +229,7 @@ class Oracle:
         if self._last == "refused" and tolerance >= 0 and not must_finish:
             reason = self.reason
             if self._changed:
-                reason += f" (partially applied; both databases have quorum; failures tolerated: {tolerance})"
+                reason += f" (partially applied; both databases have quorum; fault tolerance: {tolerance})"
             return RunFindings(stop=(RunNote(reason),))
         return self._check_final_state(end, evaluation, history, plan)
 

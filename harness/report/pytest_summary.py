@@ -20,11 +20,11 @@ from harness.cluster import Versions
 if TYPE_CHECKING:
     from harness.cluster.runs.recording import Recording
 
-HEADINGS = ("procedure", "conditions", "examples", "worst quorum margin", "longest write stall")
+HEADINGS = ("procedure", "conditions", "examples", "lowest fault tolerance", "longest write stall")
 TEXT_COLUMNS = 2
-LEGEND = "quorum margin: how many more servers could fail; below 0, a database had no quorum"
+LEGEND = "fault tolerance: how many more servers could fail; below 0, a database had no quorum"
 FAULT_LEGEND = (
-    "faults injected: while a procedure restarts or removes one of three members, the margin is 0.",
+    "faults injected: while a procedure restarts or removes one of three members, the fault tolerance is 0.",
     "  A fault on a second member then takes it to -1, even for a guarded procedure. No order of steps",
     "  can prevent that, so assert_end accepts a quorum loss that would not have happened without the fault.",
 )

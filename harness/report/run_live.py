@@ -20,7 +20,7 @@ from rich.text import Text
 
 from harness.procedures.plan import Plan
 from harness.procedures.steps import RunCommand
-from harness.report.wording import format_count, format_margin
+from harness.report.wording import TOLERANCE, format_count, format_margin
 from harness.runner import Progress
 from harness.util.durations import format_clock_with_hours, format_minutes
 from harness.util.quoting import clean
@@ -216,7 +216,7 @@ class LiveReporter(Reporter):
         tolerance = "  ".join(f"{name} {format_margin(value)}" for name, value in self._margins.items()) or "unknown"
         yield (
             "members",
-            "; ".join(part for part in (self._status.members_summary(), f"failures tolerated: {tolerance}") if part),
+            "; ".join(part for part in (self._status.members_summary(), f"{TOLERANCE}: {tolerance}") if part),
         )
         yield "writes", self._status.writes
         yield "stop", self._status.stop_status()

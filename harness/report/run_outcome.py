@@ -19,7 +19,14 @@ from harness.procedures.steps import Backup
 from harness.procedures.steps.ports import RemoveOutdatedPorts
 from harness.report.page import STOPPED_ON_REQUEST, DisplayedRecording, Page, ReportRun, Table
 from harness.report.switch_text import format_run_restarts, serialize_restarts
-from harness.report.wording import NO_QUORUM, format_count, format_margin, short_subject
+from harness.report.wording import (
+    LOWEST_TOLERANCE,
+    NO_QUORUM,
+    format_count,
+    format_margin,
+    format_tolerance,
+    short_subject,
+)
 from harness.runner.end_check import EndCheckResult
 from harness.runner.recorder import RunRecorder
 from harness.runner.runner import StepOutcome
@@ -125,10 +132,10 @@ def outcome_lines(run: RunOutcome) -> list[str]:
     if run.history is not None:
         lines += client_lines(run.history, run.end)
     if run.lowest_tolerance:
-        worst = ", ".join(f"{name} {format_margin(value)}" for name, value in run.lowest_tolerance.items())
+        worst = format_tolerance(run.lowest_tolerance)
         if run.backend == "kube":
             worst += " (polls can miss a short restart)"
-        lines.append(f"worst:   fewest server failures tolerated during the run: {worst}")
+        lines.append(f"worst:   {LOWEST_TOLERANCE} during the run: {worst}")
     lines += _unobserved_lines(run)
     lines += _unplanned_stop_lines(run.unplanned_stops)
     if run.exit_code is not ExitCode.REFUSED:
@@ -353,9 +360,7 @@ def outcome_page(run: RunOutcome, command_line: str) -> Page:
         ("ended", run.ended),
         ("journal", run.journal),
     ]
-    facts += [
-        (f"fewest failures tolerated in {name}", format_margin(value)) for name, value in run.lowest_tolerance.items()
-    ]
+    facts += [(f"{LOWEST_TOLERANCE} in {name}", format_margin(value)) for name, value in run.lowest_tolerance.items()]
     return Page(
         title=f"{subject}, {run.plan.procedure} procedure",
         verdict=STOPPED_ON_REQUEST if run.exit_code is ExitCode.STOPPED_SAFE else run.verdict,

@@ -18,7 +18,7 @@ from harness.procedures.plan import API_VERSION, Task, serialize_tasks
 from harness.report import json_data
 from harness.report.layout import WIDTH, align_columns
 from harness.report.status import NodeStatusRow, StatusReport
-from harness.report.wording import format_count, format_margin, format_remediation
+from harness.report.wording import TOLERANCE, format_count, format_margin, format_remediation
 from harness.util.quoting import clean
 
 Rows = tuple[tuple[str, ...], ...]
@@ -54,7 +54,7 @@ def headline(found: StatusReport) -> list[str]:
         verdict = "run in progress" if change.live else "incomplete change"
         verdict = "NOT safe to work" if change.is_reservation and change.first else verdict
         tolerance = ", ".join(f"{row.name} {format_margin(row.tolerates)}" for row in found.databases)
-        lines = [f"{verdict}: {clean(change.seen)}", f"server failures tolerated now: {tolerance}"]
+        lines = [f"{verdict}: {clean(change.seen)}", f"{TOLERANCE} now: {tolerance}"]
         advice, steps = format_remediation(change.first or change.command, change.commands)
         lines += [f"{'first' if change.first else 'next'}: {advice}", *(f"  {step}" for step in steps)]
         lines += [f"next: {clean(change.command)}"] if change.first else []

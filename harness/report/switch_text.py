@@ -34,7 +34,7 @@ def describe_forecast(forecast: SwitchForecast) -> str:
     if forecast.restarts is None:
         return f"restarts not counted ({forecast.unknown_reason})"
     text = describe_restarts(forecast.restarts)
-    return f"{text}. Without a handover, {_TRAFFIC_LOSS}" if forecast.restarts.without_handover else text
+    return f"{text}. Without a flow handover, {_TRAFFIC_LOSS}" if forecast.restarts.without_handover else text
 
 
 def describe_impact(forecast: SwitchForecast) -> Iterator[str]:

@@ -17,6 +17,9 @@ from harness.util.quoting import clean
 INCONCLUSIVE_OUTCOME = "inconclusive"
 """The outcome that replaces the verdict of a run that did not fail, but in which the lab skipped a command."""
 
+TOLERANCE = "fault tolerance"
+"""The label for the number of further server failures that a database can survive."""
+LOWEST_TOLERANCE = f"lowest {TOLERANCE}"
 NO_QUORUM = "NO QUORUM"
 _COMMAND_THEN_ADVICE = re.compile(r"(kubectl [^;'\"]*); (.+)")
 """Matches a kubectl command that is followed by further advice, so that the two can be printed on separate lines."""
@@ -59,6 +62,11 @@ def format_remediation(advice: str, commands: Sequence[str] = ()) -> tuple[str, 
 def format_margin(value: int) -> str:
     """Format the number of tolerated failures, or return NO QUORUM if it is negative."""
     return str(value) if value >= 0 else NO_QUORUM
+
+
+def format_tolerance(values: Mapping[str, int]) -> str:
+    """Format the fault tolerance of each database as ``nb 1, sb 0``."""
+    return ", ".join(f"{name} {format_margin(value)}" for name, value in values.items())
 
 
 def format_margins(values: Mapping[str, int]) -> str:

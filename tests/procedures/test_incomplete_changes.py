@@ -251,7 +251,7 @@ def test_wiped_first_member_is_not_restarted_where_it_could_bootstrap() -> None:
     )
     assert run.verdict is Verdict.REFUSED
     assert run.reasons[0].startswith("ALIVE:")
-    assert run.reasons[0].endswith("both databases have quorum; failures tolerated: 0)")
+    assert run.reasons[0].endswith("both databases have quorum; fault tolerance: 0)")
 
 
 if __name__ == "__main__":

@@ -155,7 +155,7 @@ def test_configuration_comes_from_leader_with_highest_term() -> None:
 
 def test_timeline_leaves_gap_for_unknown_margin() -> None:
     gap = replace(recording(), margins={Database.NB: (Margin(0, 1), Margin(10, None), Margin(20, 1)), Database.SB: ()})
-    assert titles(draw_timeline(gap), "above m1") == ["0:00: failures tolerated: 1", "0:20: failures tolerated: 1"]
+    assert titles(draw_timeline(gap), "above m1") == ["0:00: fault tolerance: 1", "0:20: fault tolerance: 1"]
 
 
 def test_message_diagram_shows_delivered_and_blocked_messages_in_order() -> None:

@@ -289,7 +289,7 @@ def test_runbook_has_checkbox_and_code_block_for_every_step(name: str) -> None:
     for number, (part, step, rollback) in enumerate(zip(steps, plan.steps, find_rollbacks(plan, view), strict=True), 1):
         assert part.startswith(f"{number}. {step.title}\n")
         assert part.count("- [ ] Done when: ") == 1
-        assert "- Failures tolerated: nb " in part
+        assert "- Fault tolerance: nb " in part
         assert ("- Rollback: " in part) == bool(rollback.command or rollback.advice)
         assert part.count("```bash\n") == len(re.findall(r"(?m)^```$", part)) >= 1
     assert ("pod_on() {" in runbook) == ("$(pod_on " in runbook)

@@ -70,7 +70,7 @@ def test_live_display_shows_step_remaining_time_and_next_safe_point() -> None:
     assert f"waiting: step {at} is done" in first
     assert f"next:    {plan.steps[at].title}" in first
     assert "left:    about 7 minutes" in first
-    assert "alive: nb 3 of 3  sb 3 of 3; failures tolerated: nb 0  sb 0" in first
+    assert "alive: nb 3 of 3  sb 3 of 3; fault tolerance: nb 0  sb 0" in first
     assert numbers_in(labeled(first, "stop")[0]) == [at + 1, 2]
     assert mentions(labeled(first, "stop")[0], "not", "Ctrl-C")
     assert first.endswith("log:     /var/run.jsonl\n\n"), "the last line is reserved for the echoed ^C"

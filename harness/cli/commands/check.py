@@ -48,7 +48,7 @@ from harness.rehearsal import receipt
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.durations import estimate_durations
 from harness.report.status_text import format_checklist, go_conditions
-from harness.report.wording import format_lowest_tolerance
+from harness.report.wording import LOWEST_TOLERANCE, format_lowest_tolerance
 from harness.util.durations import format_minutes
 
 if TYPE_CHECKING:
@@ -127,9 +127,7 @@ def _check(
     elif not current_plan.refusals:
         times = estimate_durations(current_plan, snapshot.view)
         duration = f", about {format_minutes(times.total)}" if times.seconds else ""
-        tolerance = (
-            f"; fewest server failures tolerated: {format_lowest_tolerance(current_plan.forecast(snapshot.view))}"
-        )
+        tolerance = f"; {LOWEST_TOLERANCE}: {format_lowest_tolerance(current_plan.forecast(snapshot.view))}"
         checks += [Check("PLAN", OK, f"{len(current_plan.steps)} steps{duration}{tolerance}")]
     checks += (
         [result for result in current_plan.checks if result.verdict != OK or result.id == SIMULATION]

@@ -65,7 +65,7 @@ from harness.procedures.steps.transfer import can_transfer
 from harness.report.plan_text import assign_phases
 from harness.report.run_outcome import format_port_lines
 from harness.report.status_text import check_lines
-from harness.report.wording import format_margin, short_subject
+from harness.report.wording import TOLERANCE, format_tolerance, short_subject
 from harness.runner import Progress, Runner
 from harness.runner.runner import procedure_option
 from harness.util.quoting import clean, word
@@ -430,14 +430,14 @@ def _format_step(
     phases = assign_phases(plan.steps)
     phase = phases[number - 1]
     impact = replace(plan, steps=remaining).forecast(view)[0]
-    tolerance = ", ".join(f"{name} {format_margin(value)}" for name, value in impact.during.items())
+    tolerance = format_tolerance(impact.during)
     starts_phase = number == 1 or phases[number - 2] is not phase
     lines = ["", *([f"{phase.title.upper()}: {phase.purpose}"] if starts_phase else [])]
     lines += [f"step {number} of {len(plan.steps)}: {clean(step.title)}"]
     lines += _format_commands(step, view, problem, holds_lock=holds_lock)
     lines += [
         f"  done when: {clean(step.done_when(view))}",
-        f"  tolerates: {tolerance} (server failures during this step)",
+        f"  {TOLERANCE} during this step: {tolerance}",
     ]
     rollback = find_rollbacks(plan, view)[number - 1]
     if undo := _format_undo(plan, rollback, is_recorded=holds_lock):

@@ -82,6 +82,11 @@ class RecordedAttempt:
     outcome: str = ""
 
 
+STALL_OUTCOME = "long write stall"
+"""The outcome of a run that finished with a healthy cluster, and failed only because writes stalled."""
+_FAILED_OUTCOMES = ("unsafe", "stuck", STALL_OUTCOME, "failed")
+
+
 class MarkKind(Enum):
     """The category of a timeline event: run progress, a fault, an operator action, a Raft event or a failure.
 
@@ -145,8 +150,8 @@ class Recording:
 
     @property
     def bad(self) -> bool:
-        """Whether the run had a failure event, or ended with the verdict unsafe, stuck or failed."""
-        return any(mark.kind is MarkKind.BAD for mark in self.marks) or self.verdict in ("unsafe", "stuck", "failed")
+        """Whether the run had a failure event, or ended with the outcome of a failed run."""
+        return any(mark.kind is MarkKind.BAD for mark in self.marks) or self.verdict in _FAILED_OUTCOMES
 
     @property
     def focus_time(self) -> float | None:

@@ -167,7 +167,7 @@ class BaseRuns:
             if reason := explain_new_failure(run, base):
                 reasons.append(reason)
             else:
-                problem = find_same_problem(run, base) or base.verdict.value
+                problem = find_same_problem(run, base) or base.outcome
                 self._failures[run.case] = BaseFailure(base.case, str(problem))
                 return ""
         return reasons[0] if reasons else "the base cannot run this case, or its run is exempt"

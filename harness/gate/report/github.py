@@ -89,7 +89,12 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             ]
             message = "\n".join(lines)[:MAX_MESSAGE_LENGTH]
             yield _annotation(
-                "error", result, failure.line or result.subject.line, failure.verdict.value, message, failure.file
+                "error",
+                result,
+                failure.line or result.subject.line,
+                failure.shortest_run.outcome,
+                message,
+                failure.file,
             )
         if result.regressions and not result.failures:
             title = f"worse than {result.baseline_name}"

@@ -63,7 +63,7 @@ def gate_page(results: Sequence[GateResult]) -> Page:
             line = f"line {failure.line}{failure.file and f' of {failure.file}'}: " * bool(
                 result.subject.file and failure.line
             )
-            title = f"{label}{line}{failure.verdict.value}: {format_violation(failure.shortest_run.reasons[0])}"
+            title = f"{label}{line}{failure.shortest_run.outcome}: {format_violation(failure.shortest_run.reasons[0])}"
             details = (format_frequency(failure), failure.ovs_bug, failure.lab_nodes, failure.replay_skip_reason)
             runs.append(
                 ReportRun(
@@ -148,7 +148,10 @@ def _failure_timelines(result: GateResult, failure: FailureMode) -> tuple[Displa
     case = failure.shortest_run.case
     recording = failure.simulated_recording or single_run.run_recorded(case)[1]
     simulated = DisplayedRecording(
-        recording, failure.variant.description, format_replay_command(result, case), (failure.verdict.value, "wrong")
+        recording,
+        failure.variant.description,
+        format_replay_command(result, case),
+        (failure.shortest_run.outcome, "wrong"),
     )
     if failure.recording is None:
         return (simulated,)

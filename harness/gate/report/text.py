@@ -394,15 +394,15 @@ def list_verdict_limits(result: GateResult) -> list[str]:
 
 def format_exemptions(result: GateResult) -> Iterator[str]:
     for failure in result.tolerated_failures[:MAX_SHOWN_FAILURES]:
-        quorum = " and without quorum" if failure.shortest_run.ends_without_quorum else ""
+        quorum = ", without quorum" if failure.shortest_run.ends_without_quorum else ""
         yield (
-            f"tolerated: {count_noun(failure.count, 'run')} ended {failure.verdict.value}{quorum}: "
+            f"exempt: {count_noun(failure.count, 'run')} ({failure.shortest_run.outcome}{quorum}): "
             f"{clean(failure.description)} ({clean(failure.exemption_reason)})"
         )
         if failure in result.unresumable_failures:
             yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
     if hidden := sum(failure.count for failure in result.tolerated_failures[MAX_SHOWN_FAILURES:]):
-        yield f"tolerated: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
+        yield f"exempt: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
 
 
 def describe_exempt_runs(result: GateResult) -> str:
@@ -577,7 +577,7 @@ def _describe_reason(failure: FailureMode) -> str:
 def format_failure_headline(failure: FailureMode) -> str:
     """Describe a group of failed runs in one line, including how often and where the failure occurs."""
     ovs_bug = f"; OVS bug: {failure.ovs_bug}" if failure.ovs_bug else ""
-    return f"{failure.verdict.value}: {_describe_reason(failure)}; {format_frequency(failure)}{ovs_bug}"
+    return f"{failure.shortest_run.outcome}: {_describe_reason(failure)}; {format_frequency(failure)}{ovs_bug}"
 
 
 def format_frequency(failure: FailureMode) -> str:

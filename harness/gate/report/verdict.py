@@ -124,7 +124,7 @@ def _list_limits(result: GateResult) -> Iterator[Remark]:
     stubs = [stub.name for stub in result.subject.stubs]
     yield from list_omissions(stubs, result.command_step_count, result.skipped_steps)
     if result.handover_runs and not result.skipped_steps:
-        yield Remark("limits", describe_handovers(result), count_noun(result.handover_runs, "handover"))
+        yield Remark("limits", describe_handovers(result), count_noun(result.handover_runs, "takeover"))
     if result.subject.max_stall is not None:
         yield Remark("limits", f"write stalls of up to {result.subject.max_stall:g} s are accepted", "max-stall")
     if result.subject.substitution:

@@ -18,7 +18,7 @@ from harness.cluster import DATABASES, ClusterView, Database, health
 from harness.cluster.addresses import split_list
 from harness.cluster.faults import ServerEffect
 from harness.cluster.forecast import Standing
-from harness.cluster.problems import Symptom
+from harness.cluster.problems import QUORUM_LOST, Symptom
 from harness.cluster.runs.events import Event, EventKind
 from harness.cluster.runs.quorum import QuorumSample, sample_from_view
 from harness.cluster.transfer_risk import CHECKER_ROUND, is_sb_stalled_by_lists
@@ -364,4 +364,4 @@ class WorstMargin(Invariant):
             self.excused.add(loss.database)
             context.probes_fail_until = math.inf
         elif context.are_faults_known and not context.waived:
-            self.report_violation(message, loss.database, symptom=Symptom("quorum lost"))
+            self.report_violation(message, loss.database, symptom=QUORUM_LOST)

@@ -24,7 +24,7 @@ from harness.cluster.runs.recording import (
     ServerTimeline,
     TimelineEvent,
 )
-from harness.report.wording import format_count
+from harness.report.wording import TOLERANCE, format_count
 from harness.runner.write_probe import probe_failure
 from harness.util.durations import format_signed_clock
 
@@ -244,10 +244,10 @@ class _Chart:
             elif tolerated < 0:
                 marks.append(box(left, zero, width, height, "below", f"{format_signed_clock(start)}: no quorum"))
             else:
-                tooltip = f"{format_signed_clock(start)}: failures tolerated: {tolerated}"
+                tooltip = f"{format_signed_clock(start)}: {TOLERANCE}: {tolerated}"
                 height = max(height, 5.0)  # Draw a thin bar for zero tolerance, which would otherwise be invisible.
                 marks.append(box(left, zero - height - 1, width, height + 2, f"above m{min(tolerated, 2)}", tooltip))
-        self._add_row("failures tolerated", *marks, height=(top - bottom) * SERVER_HEIGHT + 14)
+        self._add_row(TOLERANCE, *marks, height=(top - bottom) * SERVER_HEIGHT + 14)
 
     def _draw_writes(self, database: Database) -> None:
         history = self._run.history

@@ -18,7 +18,7 @@ from harness.rehearsal.single_run import RunSummary
 from harness.report.layout import align_columns
 from harness.report.rehearsal.json_data import summary_data
 from harness.report.rehearsal.lab import serialize_releases
-from harness.report.rehearsal.text import VERDICT_NAMES, event_log_lines, explanation_lines, replay_command
+from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command
 from harness.report.wording import format_count
 from harness.util.quoting import clean
 
@@ -65,7 +65,7 @@ def describe_result(comparison: Comparison) -> str:
         return f"not run: {clean(comparison.error)}"
     aspects = ", ".join(aspect.value for aspect in comparison.disagreements)
     agreement = f"{DISAGREEMENT_FLAG} with the prediction ({aspects})" if aspects else "as predicted"
-    return f"{VERDICT_NAMES[comparison.actual.verdict]}, {agreement}"
+    return f"{comparison.actual.outcome}, {agreement}"
 
 
 def comparison_lines(report: ComparisonReport, *, details: bool) -> list[str]:
@@ -119,7 +119,7 @@ def _fault_context_notes(predicted: RunSummary, actual: RunSummary, backend: str
 
 
 def _describe_context(context: FaultContext) -> str:
-    return f"{_TARGET_DESCRIPTIONS[context.role]} at tolerance {context.tolerance}"
+    return f"{_TARGET_DESCRIPTIONS[context.role]} at fault tolerance {context.tolerance}"
 
 
 _ROW_LABELS = {
@@ -144,7 +144,7 @@ def _table_lines(comparison: Comparison, backend: str) -> list[str]:
 def _format_cells(summary: RunSummary) -> dict[Aspect, str]:
     unobserved = f" (and {summary.unobserved:.1f} s not observed)" if summary.unobserved else ""
     return {
-        Aspect.OUTCOME: VERDICT_NAMES[summary.verdict],
+        Aspect.OUTCOME: summary.outcome,
         Aspect.FIRST_ATTEMPT: ", ".join(summary.ends) or "-",
         Aspect.NB_STALL: f"{summary.stalls[0]:.1f} s",
         Aspect.SB_STALL: f"{summary.stalls[1]:.1f} s",

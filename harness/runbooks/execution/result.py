@@ -434,7 +434,7 @@ def build_recording(script_run: ScriptRun, summary: RunSummary, cause: RecordedR
     ending = "it did not finish" if script_run.code is None else f"exit code {script_run.code}"
     return replace(
         recording,
-        verdict=summary.verdict.value,
+        verdict=summary.outcome,
         reasons=summary.reasons,
         attempts=(RecordedAttempt(steps, len(steps), ending),),
         marks=tuple(sorted(marks, key=lambda mark: mark.at)),
