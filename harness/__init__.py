@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from harness.pasted.reader import read_cluster
     from harness.pasted.transcript import Text
     from harness.procedures.advice.search import diagnose
+    from harness.procedures.blocks import MemberChange
     from harness.procedures.custom.resumable import resumable
     from harness.procedures.plan import Plan, plan_from_text
     from harness.procedures.request import PlanRequest
@@ -64,6 +65,7 @@ __all__ = [
     "History",
     "Inconclusive",
     "Locked",
+    "MemberChange",
     "Monitor",
     "NothingToDo",
     "OvnswapError",
@@ -108,6 +110,7 @@ _DEFINING_MODULES = {
     "History": "harness.cluster.client_history",
     "Inconclusive": "harness.errors",
     "Locked": "harness.errors",
+    "MemberChange": "harness.procedures.blocks",
     "Monitor": "harness.invariants",
     "NothingToDo": "harness.errors",
     "OvnswapError": "harness.errors",

@@ -9,15 +9,20 @@ Run these commands in the directory that contains runbooks/:
 
 from __future__ import annotations
 
-import dataclasses
-
-from harness import ClusterView, Plan
-from harness.cluster import DATABASES
+from harness import ClusterView, MemberChange, Plan
+from harness.cluster import Database
 from harness.procedures import guarded, steps
 
 
 def remove(view: ClusterView, name: str, options: guarded.PlanOptions | None = None) -> Plan:
-    """Remove a node with ovnswap's guarded procedure, and back up both databases again afterwards."""
-    plan = guarded.remove(view, name, options or guarded.PlanOptions())
-    backups = [steps.Backup(database) for database in DATABASES]
-    return dataclasses.replace(plan, steps=(*plan.steps, *backups))
+    """Remove a node, and back up both databases again afterwards."""
+    change = MemberChange(view, old=name, options=options)
+    return change.plan(
+        change.start(),
+        change.remove_member(),
+        change.restart_central(),
+        change.update_clients(),
+        change.finish(),
+        steps.Backup(Database.NB),
+        steps.Backup(Database.SB),
+    )

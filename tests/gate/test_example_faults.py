@@ -48,6 +48,7 @@ class Example:
 
 
 TUTORIAL = Example("docs/tutorial.md", "remove")
+LOW_LEVEL = Example("tests/data/low_level/removal.py", "remove")
 FROM_STEPS = Example("examples/procedures/from_steps.py", "remove")
 EXAMPLES = [
     TUTORIAL,
@@ -56,7 +57,7 @@ EXAMPLES = [
     *(Example("examples/procedures/maintenance.py", verb) for verb in NODES),
     Example("examples/runbooks/ours.py", "remove"),
     Example("examples/runbooks/replacement.py", "replace"),
-    Example("docs/how-to/write-a-procedure.md", "add"),
+    Example("docs/how-to/write-a-procedure.md", "replace"),
 ]
 FAULTS = [
     pytest.param(example, fault, id=f"{example}-{fault}")
@@ -103,7 +104,7 @@ def test_example_finishes_after_fault_at_every_step(example, fault, tmp_path):
 
 
 @pytest.mark.unsampled
-@pytest.mark.parametrize("example", [TUTORIAL, FROM_STEPS], ids=str)
+@pytest.mark.parametrize("example", [TUTORIAL, LOW_LEVEL, FROM_STEPS], ids=str)
 def test_removal_finishes_after_reboot_of_old_node(example, tmp_path):
     summary = reboot_old_node_before_first_restart(example.read_code(), tmp_path)
 
@@ -112,7 +113,7 @@ def test_removal_finishes_after_reboot_of_old_node(example, tmp_path):
 
 def test_removal_that_unlabels_before_restarts_does_not_finish_after_reboot_of_old_node(tmp_path):
     unlabel, keep_pod = "steps.Unlabel(old.node, view.label[0]),", "steps.KeepPodForLast(old.node),"
-    code = TUTORIAL.read_code().replace(unlabel, "").replace(keep_pod, keep_pod + unlabel)
+    code = LOW_LEVEL.read_code().replace(unlabel, "").replace(keep_pod, keep_pod + unlabel)
 
     assert reboot_old_node_before_first_restart(code, tmp_path).verdict is Verdict.REFUSED
 

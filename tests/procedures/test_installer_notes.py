@@ -68,7 +68,7 @@ def test_change_gives_list_and_risk_for_unknown_installer(procedure, verb, nodes
 
 @pytest.mark.parametrize("tool", TOOLS)
 def test_list_of_steps_names_only_managing_tool(tool):
-    function = PythonProcedure("runbooks.replacement", "replace", str(ROOT / "examples"))
+    function = PythonProcedure("tests.data.low_level.replacement", "replace", str(ROOT))
     plan = build_plan(PlanRequest(str(function), "replace", B, D, function=function), managed_view(tool), no_files)
     assert find_advice(plan) == [[f"{IP_A},{IP_C},{IP_D}", IP_B]]
     assert set(re.findall(r"\b(?:Helm|Argo CD|Flux)\b", " ".join(plan.notes))) == {tool} - {""}

@@ -22,7 +22,9 @@ from tests.support.views import B, C, D, healthy
 
 pytestmark = pytest.mark.usefixtures("faults_of_0_6")
 
-replace_node = runpy.run_path(str(ROOT / "examples" / "runbooks" / "replacement.py"))["replace"]
+LOW_LEVEL = ROOT / "tests" / "data" / "low_level"
+replace_node = runpy.run_path(str(LOW_LEVEL / "replacement.py"))["replace"]
+remove_plainly = runpy.run_path(str(LOW_LEVEL / "removal.py"))["remove"]
 EARLY, FINAL = steps.Cordon(C), steps.RestartRollout("Deployment", "kube-ovn-pinger")
 
 
@@ -42,14 +44,6 @@ def remove_after_sleep(view, name):
 def remove_then_cordon(view, name):
     plan = guarded.remove(view, name)
     return Plan("", "remove", plan.old, None, (*plan.steps, steps.Cordon(name)))
-
-
-def remove_plainly(view, name):
-    """Run the tutorial's last procedure."""
-    *_, source = re.findall(r"(?ms)^```python\n(.*?)^```", (ROOT / "docs" / "tutorial.md").read_text("utf-8"))
-    namespace = {}
-    exec(source, namespace)
-    return namespace["remove"](view, name)
 
 
 def test_own_plan_is_used_on_healthy_cluster():

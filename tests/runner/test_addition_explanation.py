@@ -25,11 +25,9 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.runner.explain import remedies
 from harness.runner.explain.trace import find_longest_stall
 from tests.support.cli import ovnswap
-from tests.support.paths import ROOT
 
 SPEC = ClusterSpec(members=2, spares=1, versions=V1_16_2)
 NEW = SPEC.node_names()[-1]
-GUIDE = (ROOT / "docs/how-to/write-a-procedure.md").read_text(encoding="utf-8")
 
 
 def _without(plan: Plan, step_class: type[steps.Step]) -> Plan:
@@ -167,9 +165,3 @@ def test_unnoticed_kick_by_automation_names_confirm_end() -> None:
 def test_explain_has_topics_that_fixes_name() -> None:
     assert f"explain {remedies.RESUME_SECTION}" in remedies.RESUME_AFTER_FAULT.format_for_python()
     assert {remedies.ADDITION_SECTION, remedies.RESUME_SECTION} <= set(load_details())
-
-
-def test_addition_in_guide_has_same_steps_as_example(lab) -> None:
-    namespace = {}
-    exec(re.search(r"(?s)`procs/grow.py`:\n\n```python\n(.*?)```", GUIDE)[1], namespace)
-    assert namespace["add"](lab.view(), NEW).steps[1:] == from_steps.add(lab.view(), NEW).steps[1:]

@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 
 REMOVE = ("examples/procedures/from_steps.py", "remove")
 ADD = ("examples/procedures/from_steps.py", "add")
-WRAPPER = ("examples/runbooks/ours.py", "remove")
+WRAPPER = ("tests/data/low_level/extended_removal.py", "remove")
 MANUAL = ("examples/manual-removal/remove-node.md", "")
 
 

@@ -80,11 +80,12 @@ def find_own_steps(plan: Plan, view: ClusterView) -> dict[int, Step]:
         for index, step in enumerate(plan.steps)
         if isinstance(step, Step)  # A mutant wraps a step.
         and not is_membership_step(step, view)
-        and (index >= end or _is_independent(step, plan))
+        and (index >= end or is_independent(step, plan))
     }
 
 
-def _is_independent(step: Step, plan: Plan) -> bool:
+def is_independent(step: Step, plan: Plan) -> bool:
+    """Return whether ``step``, which is not a membership step, is safe in any order of the membership steps."""
     if isinstance(step, RETIREMENT_STEPS):
         return plan.old is not None and step.node == plan.old.node
     if isinstance(step, steps.RunCommand | steps.Cordon | steps.Label | steps.Unlabel):

@@ -1,4 +1,4 @@
-"""The replacement that ``ovnswap init`` writes has the order and the metrics of the guarded procedure."""
+"""A replacement from low-level steps has the order and the metrics of the guarded procedure."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from dataclasses import replace
 import pytest
 
 from ci.pinned import V1_13_15, V1_16_2
-from examples.runbooks import replacement
 from harness import ClusterSpec, Plan, create_cluster
 from harness.gate.cluster_matrix import VERSION_PROFILES
 from harness.procedures import guarded, steps
@@ -16,9 +15,10 @@ from harness.procedures.custom.python_procedure import PythonProcedure
 from harness.procedures.request import PlanRequest
 from harness.rehearsal import single_run
 from harness.rehearsal.case import Case, PlannedFault
+from tests.data.low_level import replacement
 from tests.support.views import A, B, C, D, healthy
 
-EXAMPLE = "examples.runbooks.replacement:replace"
+EXAMPLE = "tests.data.low_level.replacement:replace"
 SPEC = ClusterSpec(members=3, spares=1, versions=V1_16_2)
 FEWEST = guarded.PlanOptions(fewest_restarts=True)
 """The order of the example."""
