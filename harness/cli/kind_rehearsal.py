@@ -302,5 +302,5 @@ def _run_cases(
     if options.form == "json":
         write_with_fallback(json_data.dump(comparison_data(report)), options.path)
     else:
-        write_with_fallback("\n".join(comparison_lines(report, details=options.details)), options.path)
+        write_with_fallback("\n".join(comparison_lines(report, details=options.details)), options.path, folds=True)
     return ExitCode.INTERRUPTED if is_interrupted else EXIT_CODES[report.verdict]

@@ -32,14 +32,28 @@ _COMMAND = re.compile(
 """Matches a command within a sentence, which must not be split across lines."""
 _PROSE = re.compile(r"(?:warning  |problem  |warn |ok   |NO   )|([A-Za-z ]{1,10}: +)?(?!.*  )\S")
 """Matches the start or the label of a prose line. Table rows and indented commands do not match."""
+_ENTRY = re.compile(
+    r"""
+    (?:warn|ok|NO)\ +\S+\ +  # A row of a checklist.
+    | \[\ *[\d.]+\ s\]\ +  # The progress of a run.
+    | \ +(?:[\d.]+\ s|\d+:\d\d)\ {2}  # An event with its time.
+    | \ +(?!replay:)[A-Za-z][\w-]*:\ +  # A labeled detail, such as `why:`.
+    """,
+    re.VERBOSE,
+)
+"""Matches the columns before the prose of a list entry. Its continuation lines are indented by their width."""
 _ADVICE_LABELS = ("next: ", "fix:  ")
 _ADVICE_INDENT = " " * len(_ADVICE_LABELS[0])
 
 
 def wrap_if_prose(line: str) -> list[str]:
     """Wrap ``line`` if it is prose and too wide for a terminal. Table rows and commands are left unchanged."""
+    if len(line) <= WIDTH:
+        return [line]
+    if (entry := _ENTRY.match(line)) and len(entry[0]) <= WIDTH // 3:
+        return wrap_text(line[entry.end() :], entry[0])
     match = _PROSE.match(line)
-    if len(line) <= WIDTH or match is None:
+    if match is None:
         return [line]
     if line.startswith(_ADVICE_LABELS):
         return _wrap_advice(line)

@@ -50,7 +50,7 @@ OFFLINE = {
 }
 #: Command lines whose output has long sentences with node names, options and fault names.
 WRAPPED = {
-    **{name: OFFLINE[name] for name in ("status", "explain", "plan", "check", "apply", "lint", "gate")},
+    **{name: OFFLINE[name] for name in ("status", "explain", "plan", "check", "apply", "lint", "lab")},
     "rehearse": ("rehearse", *REMOVE, "--faults", "says-unready", "--runs", "4", "--jobs", "1", "-v"),
 }
 #: Command lines for a cluster on which a removal was killed, in the order in which they run.
@@ -186,12 +186,24 @@ def split_words(monkeypatch: pytest.MonkeyPatch) -> set[str]:
     return fragments
 
 
+def is_split_by_terminal(line: str) -> bool:
+    """Return whether a terminal must break ``line``. A command, URL or path may be too long, so it can be copied."""
+    is_one_word = len(line.split()) == 1
+    return len(line) > 80 and not is_one_word and not re.search(r"\b(ovnswap|kubectl|ovsdb-client) |https://", line)
+
+
 @pytest.mark.parametrize("name", ["ovnswap", *COMMANDS])
-def test_command_keeps_words_whole_at_80_columns(name: str, split_words: set[str]) -> None:
-    read_help(name)
+def test_command_keeps_words_whole_at_80_columns(
+    name: str, split_words: set[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    output = read_help(name)
     if name in WRAPPED:
-        result = ovnswap(*WRAPPED[name])
+        monkeypatch.setattr("os.isatty", lambda descriptor: descriptor in (1, 2))
+        # Only status and plan ask rich whether they print to a terminal. The others would start a live display.
+        result = ovnswap(*WRAPPED[name], env={"TTY_COMPATIBLE": "1" if name in ("status", "plan") else "0"})
         assert result.stdout, result.stderr
+        output += click.unstyle(result.output)
+    assert not list(filter(is_split_by_terminal, output.splitlines()))
     assert not {word for word in split_words if not word.endswith("...")}  # click abbreviates long summaries.
 
 

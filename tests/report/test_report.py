@@ -412,6 +412,20 @@ def test_status_fits_80_columns_except_for_commands() -> None:
             assert set(check.commands) <= {re.sub(r"^  (\d\. )?", "", line) for line in lines}
 
 
+@pytest.mark.parametrize("start", ["ok   MEMBERS      ", "[  12.0 s] ", "    8.1 s  ", "    0:02  ", "    why: "])
+def test_long_entry_is_wrapped_below_its_text(start: str) -> None:
+    text = " ".join(f"control-plane-{number}" for number in range(9))
+    lines = wrap_if_prose(start + text)
+    assert max(map(len, lines)) <= 80
+    assert " ".join(line[len(start) :] for line in lines) == text
+
+
+@pytest.mark.parametrize("start", ["  ssh db-1 rm ", "  replay: pytest ", "db-1  10.0.0.1  "])
+def test_long_command_or_table_row_is_not_wrapped(start: str) -> None:
+    line = start + "ovnnb_db.db " * 9
+    assert wrap_if_prose(line) == [line]
+
+
 def test_status_explains_ovn_db_ips_column_only_if_it_is_shown() -> None:
     def has_legend(cluster: Cluster) -> bool:
         lines = status_text.table_lines(build_status_report(cluster.view()))

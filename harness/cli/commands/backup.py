@@ -50,7 +50,7 @@ def backup(
     check_writable(path)
     cluster = cluster_ref(ClusterOptions.from_params(context.params))
     result = back_up_cluster(cluster, backups, keep=keep, on_message=print_message)
-    write_with_fallback(dump(_to_json(result)) if form == "json" else _to_text(result), path)
+    write_with_fallback(dump(_to_json(result)) if form == "json" else _to_text(result), path, folds=form != "json")
     for retained in result.retained:
         print_message(f"warning: {retained.message}")
     context.exit(result.exit_code)

@@ -34,4 +34,4 @@ def convert(file: Path, new_file: Path, drop_overwritten: bool) -> None:
     lines = [f"dropped: {description}" for description in dropped]
     lines.append(f"written: {clean(str(new_file))}, {count_noun(rows, 'row')}, verified")
     lines.append(f"next:    ovnswap plan restore {quote_path(new_file)}")
-    write("\n".join(lines), None)
+    write("\n".join(lines), None, folds=True)

@@ -25,6 +25,7 @@ from harness.cli.output import can_redraw, check_writable, print_message, progre
 from harness.cluster.faults import FaultKind
 from harness.errors import BadInput, ExitCode
 from harness.executor import LabExecutor
+from harness.report.layout import wrap_text
 from harness.util import extras
 from harness.util.files import TextFiles
 from harness.util.quoting import clean
@@ -244,7 +245,7 @@ def event(name: str | None, file: Path | None, wait: bool) -> None:
     text = TextFiles().read(str(path), "--from")
     events = machine_events.parse_events(text, path.name)
     if name is None and not wait:
-        write("\n".join(f"{event_name:12} {definition.says}" for event_name, definition in events.items()), None)
+        write("\n".join(line for key, event in events.items() for line in wrap_text(event.says, f"{key:12} ")), None)
         return
     folder = running_labs.find_running_lab(os.environ)
     request = {"name": name or "", "text": text, "source": path.name}

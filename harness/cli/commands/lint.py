@@ -127,7 +127,7 @@ def lint(context: click.Context, /, **_: object) -> None:
         text = json_data.dump(report.build_sarif(findings))
     else:
         text = "\n".join(report.format_lint_report(procedures, findings, releases, reason))
-    write(text, options.path)
+    write(text, options.path, folds=options.form not in ("json", "sarif"))
     context.exit(code)
 
 

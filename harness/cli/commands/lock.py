@@ -30,7 +30,7 @@ def show(**values: object) -> None:
     """Show the lock holder: its user, host and current step."""
     with kubeconfig.open_cluster(ClusterOptions.from_params(values)) as executor:
         holder = connection.read_lock(executor)[0]
-    write(holder.describe() if holder is not None else "the cluster is not locked", None)
+    write(holder.describe() if holder is not None else "the cluster is not locked", None, folds=True)
 
 
 @lock.command()
