@@ -37,7 +37,7 @@ _ENTRY = re.compile(
     (?:warn|ok|NO)\ +\S+\ +  # A row of a checklist.
     | \[\ *[\d.]+\ s\]\ +  # The progress of a run.
     | \ +(?:[\d.]+\ s|\d+:\d\d)\ {2}  # An event with its time.
-    | \ +(?!replay:)[A-Za-z][\w-]*:\ +  # A labeled detail, such as `why:`.
+    | \ +[A-Za-z][\w-]*:\ +  # A labeled detail, such as `why:`.
     """,
     re.VERBOSE,
 )

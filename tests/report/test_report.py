@@ -420,7 +420,7 @@ def test_long_entry_is_wrapped_below_its_text(start: str) -> None:
     assert " ".join(line[len(start) :] for line in lines) == text
 
 
-@pytest.mark.parametrize("start", ["  ssh db-1 rm ", "  replay: pytest ", "db-1  10.0.0.1  "])
+@pytest.mark.parametrize("start", ["  ssh db-1 rm ", "db-1  10.0.0.1  "])
 def test_long_command_or_table_row_is_not_wrapped(start: str) -> None:
     line = start + "ovnnb_db.db " * 9
     assert wrap_if_prose(line) == [line]
