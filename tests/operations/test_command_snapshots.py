@@ -50,7 +50,7 @@ OFFLINE = {
 }
 #: Command lines whose output has long sentences with node names, options and fault names.
 WRAPPED = {
-    **{name: OFFLINE[name] for name in ("status", "explain", "plan", "check", "apply", "lint", "lab")},
+    **{name: OFFLINE[name] for name in ("status", "explain", "plan", "check", "apply", "lint", "init", "lab")},
     "rehearse": ("rehearse", *REMOVE, "--faults", "says-unready", "--runs", "4", "--jobs", "1", "-v"),
 }
 #: Command lines for a cluster on which a removal was killed, in the order in which they run.

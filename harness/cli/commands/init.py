@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from harness.cli.help_text import SectionCommand
-from harness.cli.output import print_message
+from harness.cli.output import print_message, write
 from harness.errors import BadInput
 from harness.project.config import MAX_MEMBERS, format_config
 from harness.project.find import CONFIG_FILE
@@ -78,12 +78,16 @@ def init(
         commands.insert(0, f"cd {shlex.quote(str(directory))}")
     click.echo("next: " + "\n      ".join(commands))
     if kube_ovn is None or kubernetes is None:
-        click.echo(f"      then state your releases in {CONFIG_FILE}, or everything tests the newest examined ones")
-    click.echo(f"      then edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
+        _print_next_step(f"state your releases in {CONFIG_FILE}, or everything tests the newest examined ones")
+    _print_next_step(f"edit the procedures in runbooks/, and set OVNSWAP in {WORKFLOW_PATH}")
     if repository is not None:
         target = shlex.quote(os.path.relpath((repository / WORKFLOW_PATH).parent, directory.resolve()))
-        click.echo("      then move that file to the root of the repository, where GitHub looks for it:")
+        _print_next_step("move that file to the root of the repository, where GitHub looks for it:")
         click.echo(f"      mkdir -p {target} && mv -n {WORKFLOW_PATH} {target}/")
+
+
+def _print_next_step(text: str) -> None:
+    write(f"      then: {text}", None, folds=True)
 
 
 def _find_enclosing_repository(directory: Path) -> Path | None:
