@@ -21,6 +21,7 @@ from harness.procedures.plan import Plan
 from harness.rehearsal.durations import estimate_durations
 from harness.report import json_data
 from harness.report.page import render
+from harness.report.plan_changes import list_changes
 from harness.report.plan_text import plan_lines
 from harness.report.run_live import LiveReporter, PlainReporter, Reporter
 from harness.report.run_outcome import RunOutcome, outcome_data, outcome_lines, outcome_page
@@ -60,7 +61,8 @@ def confirm(plan: Plan, executor: KubernetesExecutor, yes: bool, until: str = ""
     a terminal, and :class:`Interrupted` if the name does not match.
     """
     view = executor.view()
-    for line in plan_lines(plan, plan.forecast(view), durations=estimate_durations(plan, view)):
+    durations = estimate_durations(plan, view)
+    for line in plan_lines(plan, plan.forecast(view), durations=durations, changes=list_changes(plan, view)):
         print_message(line.text)
     if until:
         print_message(f"Not all of these steps will run. The run stops as soon as {until}.")

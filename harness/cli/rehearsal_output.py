@@ -39,11 +39,14 @@ from harness.rehearsal.depth import Depth
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report import json_data
+from harness.report.rehearsal.baseline import Baseline, record_baseline
 from harness.report.rehearsal.brief import format_first_failure
+from harness.report.rehearsal.decision import build_decision
+from harness.report.rehearsal.decision_text import decision_lines, rehearsal_lines
 from harness.report.rehearsal.json_data import rehearsal_data
 from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
-from harness.report.rehearsal.text import describe_fault_plans, estimate_lines, rehearsal_lines, step_lines
+from harness.report.rehearsal.text import describe_fault_plans, detail_lines, estimate_lines, step_lines
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
@@ -97,7 +100,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         "points"
     )
     # Record the fault-free run first, so that the report has a timeline even if the time budget runs out.
-    fault_free, baseline = single_run.run_recorded(request.case) if options.report is not None else (None, None)
+    baseline = record_baseline(request.case)
     with stop_on_signals() as stop:
         with worker_pool.connect_workers(options.dask) if options.dask else nullcontext() as pool:
             for line in estimate_lines(replace(request, pool=pool), cases):
@@ -108,11 +111,10 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         if options.form == "json":
             write_with_fallback(json_data.dump(rehearsal_data(rehearsal)), options.path)
         else:
-            text = "\n".join(rehearsal_lines(rehearsal, details=options.details))
-            # A short result without a failure already has a fixed width.
-            write_with_fallback(text, options.path, folds=options.details or rehearsal.verdict == receipt.FAILED)
+            lines = rehearsal_lines(rehearsal, build_decision(rehearsal, baseline), details=options.details)
+            write_with_fallback("\n".join(lines), options.path, folds=options.details)
         try:
-            _write_reports(rehearsal, options.report, fault_free, baseline, origin)
+            _write_reports(rehearsal, options.report, baseline, origin)
         except BadInput as error:
             # No run failed, but the receipt was not saved. Fail, so that a script that needs the file stops.
             if code is ExitCode.OK:
@@ -224,13 +226,7 @@ def check_nodes(saved_plan: Plan, case: Case) -> None:
 # -- Report files --
 
 
-def _write_reports(
-    rehearsal: Rehearsal,
-    directory: Path | None,
-    fault_free: single_run.RunSummary | None,
-    baseline: Recording | None,
-    origin: LabOrigin,
-) -> None:
+def _write_reports(rehearsal: Rehearsal, directory: Path | None, baseline: Baseline, origin: LabOrigin) -> None:
     """Write report.txt, report.html and receipt.json to ``directory``, if one is given.
 
     The receipt is the rehearsal's result in the form that ``apply --require-rehearsal`` verifies. It is written last,
@@ -253,13 +249,11 @@ def _write_reports(
     with suppress(Halted), allow_interruption():
         for failing in rehearsal.tally.failures[:MAX_TRACED_FAILURES] if rehearsal.backend == "sim" else ():
             recordings.append(single_run.run_recorded(failing.shortest_run.case)[1])
-    with closing(open_lab(rehearsal.case)) as lab:
-        steps = build_plan(rehearsal.case.request, lab.view(), lab.files).steps
+    decision, steps = build_decision(rehearsal, baseline), step_lines(rehearsal, baseline.plan.steps)
+    lines = [*decision_lines(decision), "", *detail_lines(rehearsal), "", *steps]
     try:
-        write_atomically(
-            directory / "report.txt", "\n".join([*rehearsal_lines(rehearsal), "", *step_lines(rehearsal, steps)]) + "\n"
-        )
-        page = rehearsal_page(rehearsal, recordings, steps, baseline, fault_free=fault_free, origin=origin)
+        write_atomically(directory / "report.txt", "\n".join(lines) + "\n")
+        page = rehearsal_page(rehearsal, baseline, recordings, origin)
         write_atomically(directory / "report.html", render(page))
         write_atomically(directory / "receipt.json", json_data.dump(fields) + "\n")
     except OSError as error:

@@ -25,6 +25,7 @@ from harness.procedures.steps import (
 )
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations
 from harness.report.layout import WIDTH, align_columns, wrap_command, wrap_text
+from harness.report.plan_changes import Change, change_lines
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import LABEL, describe_forecast
 from harness.report.wording import (
@@ -73,6 +74,7 @@ def plan_lines(
     *,
     details: bool = False,
     cluster_check: Sequence[StyledLine] = (),
+    changes: Sequence[Change] = (),
 ) -> list[StyledLine]:
     """Format the header, the steps grouped by phase, and the digest.
 
@@ -83,6 +85,7 @@ def plan_lines(
     lines = header_lines(plan, rows, durations, lab, next_commands, details=details)
     if plan.refusals and not details:
         return lines
+    lines += _change_table(changes)
     if cluster_check:
         if unenforced := describe_unenforced_rules(Route.COMMANDS, plan.steps):
             lines += [StyledLine(""), StyledLine("NOT ENFORCED BY THESE COMMANDS", "phase")]
@@ -98,7 +101,13 @@ def plan_lines(
 
 
 def summary_lines(
-    plan: Plan, rows: tuple[StepForecast, ...], durations: Durations, lab: str = "", next_commands: Sequence[str] = ()
+    plan: Plan,
+    rows: tuple[StepForecast, ...],
+    durations: Durations,
+    lab: str = "",
+    next_commands: Sequence[str] = (),
+    *,
+    changes: Sequence[Change] = (),
 ) -> list[StyledLine]:
     """Format a one-screen summary, with one line per phase and the steps after which it is unsafe to stop."""
     lines = header_lines(plan, rows, durations, lab, next_commands)
@@ -118,6 +127,7 @@ def summary_lines(
     lines += _labeled_lines(
         "stop", f"safe to stop after any step{f' except {format_ranges(unsafe)}' if unsafe else ''}"
     )
+    lines += _change_table(changes)
     head, *table = align_columns((PHASE_HEADINGS, *cells))
     lines += [
         StyledLine(""),
@@ -125,6 +135,10 @@ def summary_lines(
         *(StyledLine(line, "alarm" if NO_QUORUM in line else "step") for line in table),
     ]
     return [*lines, StyledLine(PHASES_LEGEND), StyledLine(SUMMARY_FOOTER), StyledLine(f"digest:  {plan.digest}")]
+
+
+def _change_table(changes: Sequence[Change]) -> list[StyledLine]:
+    return [StyledLine(line) for line in ("", *change_lines(changes))] if changes else []
 
 
 def format_ranges(numbers: Iterable[int]) -> str:
@@ -203,7 +217,7 @@ def header_lines(
             lines.append(StyledLine(f"{label:<{_LABEL_WIDTH}}step {number}{target}:  {step.command_line}"))
     for note in (*plan.notes, *describe_hazards(rows)):
         lines += _labeled_lines("note", note)
-    text = f"fewest server failures tolerated: {format_lowest_tolerance(rows)}" if rows else ""
+    text = f"lowest fault tolerance: {format_lowest_tolerance(rows)}" if rows else ""
     if text and (details or NO_QUORUM in text):
         lines += _labeled_lines("worst", text, "alarm" if NO_QUORUM in text else "")
     return lines

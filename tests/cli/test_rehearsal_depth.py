@@ -35,10 +35,10 @@ def test_rehearse_reports_incomplete_coverage_if_budget_runs_out(
     budget = ("--jobs", "1", "--time-budget", "1h", "--report", str(tmp_path))
     result = ovnswap("rehearse", *REMOVE, *budget, "-v")
     assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
-    first, second = result.stdout.splitlines()[:2]
-    assert first.startswith("verdict: incomplete: ")
-    assert first.endswith(" single faults tried, none failed")
-    assert second.startswith("missing: ")
+    (verdict,) = labeled(result.stdout, "verdict")
+    assert verdict.startswith("incomplete: ")
+    assert verdict.endswith(" single faults tried, none failed")
+    assert labeled(result.stdout, "sample")
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert saved_receipt.coverage_level == receipt.LESS
 
@@ -113,9 +113,9 @@ def test_rehearse_keeps_first_round_if_interrupted_after_it(monkeypatch: pytest.
     result = ovnswap("rehearse", *REMOVE, "--faults", "operator-dies", "--jobs", "1", "--report", str(tmp_path))
     assert result.exit_code == ExitCode.INTERRUPTED, result.output
     assert [numbers_in(text) for text in labeled(result.stderr, "first round")] == [[CELLS]]
-    first = result.stdout.splitlines()[0]
-    assert first.startswith("verdict: interrupted: ")
-    assert mentions(first, "first round")
+    (verdict,) = labeled(result.stdout, "verdict")
+    assert verdict.startswith("interrupted: ")
+    assert mentions(verdict, "first round")
     saved_receipt = receipt.load((tmp_path / "receipt.json").read_text(), "receipt.json")
     assert (saved_receipt.verdict, saved_receipt.coverage_level) == ("incomplete", receipt.FIRST_ROUND)
     assert "first round" in receipt.summarize(saved_receipt)

@@ -18,7 +18,7 @@ from harness.gate.settings import GateSettings
 from harness.runbooks.execution import sandbox_lab
 from harness.util import timeout
 from tests.support.cli import ovnswap
-from tests.support.messages import mentions
+from tests.support.messages import labeled, mentions
 
 pytestmark = pytest.mark.slow
 
@@ -79,7 +79,7 @@ def test_function_that_returns_still_gets_partial_report_after_timeout() -> None
     Path("waiting.py").write_text("from harness.procedures.guarded import remove\n")
     result = ovnswap(*REHEARSE, *EXPIRED)
     assert result.exit_code == ExitCode.INCONCLUSIVE, result.output
-    assert result.stdout.startswith("verdict: incomplete")
+    assert labeled(result.stdout, "verdict")[0].startswith("incomplete")
 
 
 @pytest.mark.parametrize("command", [("rehearse", "spin.py", "--as-is", "--no-faults")])

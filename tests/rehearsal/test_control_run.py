@@ -23,7 +23,7 @@ from harness.rehearsal.search import single_faults
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.rehearsal.json_data import rehearsal_data
-from harness.report.rehearsal.text import VERDICT_NAMES, rehearsal_lines, verdict_line
+from harness.report.rehearsal.text import describe_runs, detail_lines
 from tests.support import step_lookup
 from tests.support.messages import build_reasons, mentions, numbers_in
 from tests.support.views import healthy
@@ -249,10 +249,10 @@ def test_reports_count_failures_caused_by_faults_separately() -> None:
         (1, {"wipe": 1})
     ]
     result = Rehearsal(REPLACE, "d", "here", ReplayArguments("x"), tally, 2, 1, 1.0, "", 2)
-    report = "\n".join(rehearsal_lines(result))
-    assert VERDICT_NAMES[Verdict.LAID] in report
+    report = "\n".join(detail_lines(result))
+    assert Verdict.LAID.label in report
     assert f"9:during:wipe@{SECOND}" in report
-    assert numbers_in(verdict_line(result)) == [2, 1], "two runs, no failure, and one attributed to the fault"
+    assert numbers_in(describe_runs(result)) == [2, 1], "two runs, no failure, and one attributed to the fault"
     assert rehearsal_data(result)["laidToTheFault"][0]["count"] == 1
     assert receipt.build_receipt(REPLACE, "d", tally, 2, 2, "", ["wipe"])["ends"]["laid"] == 1
 
@@ -264,7 +264,7 @@ def test_verdict_line_counts_both_failed_and_attributed_runs() -> None:
             controls.attribute_failure(summary(f"9:during:wipe@{SECOND}", FaultContext(3, MEMBER), reasons=reasons))
         )
     result = Rehearsal(REPLACE, "d", "here", ReplayArguments("x"), tally, 2, 1, 1.0, "", 2)
-    assert numbers_in(verdict_line(result))[-2:] == [1, 1], "one run failed, and one is attributed to the fault"
+    assert numbers_in(describe_runs(result))[-2:] == [1, 1], "one run failed, and one is attributed to the fault"
 
 
 @pytest.mark.slow

@@ -88,7 +88,7 @@ def test_report_directory_is_overwritten_and_saved_result_matches_plan(tmp_path:
     assert "incomplete: 2 of " in receipt.summarize(loaded)
     assert f"1 of {len(FAULTS)} fault types" in receipt.summarize(loaded)
     assert 0 < loaded.fields["coverage"]["cellsTried"] <= 2 < loaded.fields["coverage"]["cells"]
-    assert [len(FAULTS) - 1, len(FAULTS)] in [numbers_in(text)[:2] for text in labeled(result.stdout, "missing")]
+    assert [len(FAULTS) - 1, len(FAULTS)] in [numbers_in(text)[:2] for text in labeled(result.stdout, "sample")]
 
 
 def test_unwritable_report_directory_is_rejected_before_any_run(tmp_path: Path) -> None:

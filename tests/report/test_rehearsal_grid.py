@@ -21,7 +21,7 @@ from harness.rehearsal.single_run import Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.page import render
 from harness.report.page.document import Grid, GridCell
-from harness.report.rehearsal.page import OUTCOME_NAMES, build_grid
+from harness.report.rehearsal.page import build_grid
 from harness.util.durations import format_seconds
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
@@ -149,7 +149,7 @@ def test_replay_command_reproduces_result_of_cell(tmp_path: Path, options: tuple
     for step, fault, result, command in cells:
         assert re.search(rf"--at {step}:[^:]+:{fault}\b", command)
         replayed = json.loads(ovnswap(*shlex.split(unescape(command))[1:], "-o", "json").stdout)
-        expected = OUTCOME_NAMES[Verdict(replayed["ends"])]
+        expected = Verdict(replayed["ends"]).label
         if replayed["ends"] != "void":
             expected += f", write stall {format_seconds(max(replayed['longestStallSeconds'].values()))}"
         assert result == expected

@@ -31,7 +31,7 @@ def test_page_starts_with_verdict_and_identity(page: Page) -> None:
     assert "passed simulated" in top
     assert mentions(top, NB_ID, SB_ID, "ams.txt", "10.7.0.2", "2025-03-09 14:30", "1.31", "v1.14.5", __version__)
     assert ORIGIN.assumptions[0] in top
-    assert [section.title for section in page.sections[:4]] == ["Results", "Plan", "Rollback", "Remaining risks"]
+    assert [section.title for section in page.sections[:4]] == ["Results", "Plan", "Rollback", "Exposure and notes"]
 
 
 def test_page_does_not_present_invented_identity_as_real() -> None:
@@ -82,23 +82,18 @@ def test_rollback_names_command_and_first_kick(page: Page) -> None:
     assert "Point of no return" not in text
 
 
-def test_risks_include_exposure_exempt_runs_and_gaps(page: Page) -> None:
-    text = section_text(page, "Remaining risks")
+def test_risks_include_exposure_and_exempt_runs(page: Page) -> None:
+    text = section_text(page, "Exposure and notes")
     assert mentions(text, "37 s", "step 9")
-    exempt = section_text(page, "Remaining risks: exempt runs")
+    exempt = section_text(page, "Exempt runs")
     assert mentions(exempt, "wipe", FAULTS["wipe"].description, "no leader", "also when idle")
-    labels = {row[0] for row in page.sections[3].tables[0].rows}
-    assert labels >= {"exposure", "quorum loss", "unfinished change", "exempt runs"}
-    narrow = build_page(fault_names=("bridge",))
-    assert narrow.verdict == "incomplete"
-    assert {row[0] for row in narrow.sections[3].tables[0].rows} - labels == {"incomplete coverage"}
 
 
 def test_failure_is_linked_before_results() -> None:
     failed = build_page(
         runs=(faulty_run("9:during:crash@ams-1", verdict=Verdict.UNSAFE, problems=build_reasons("P2: rows lost")),)
     )
-    top = Reader(render(failed).partition("<h2>")[0])
+    top = Reader(render(failed).partition("<h2>How long new pods")[0])
     assert failed.verdict == "failed"
     # The second timeline is the fault-free run. It shows an outage, as a recovery does, but it did not fail.
     assert [link["href"] for link in top.named("a")] == ["#runs", "#run-1"]

@@ -20,16 +20,16 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults.catalogue import FAULTS, MISCONFIGURATIONS
 from harness.rehearsal.idle_stall import measure_idle_stall
 from harness.rehearsal.replay import add_impact_events
-from harness.rehearsal.single_run import RunSummary, Verdict, _is_longest_stall_lasting
+from harness.rehearsal.single_run import Verdict, _is_longest_stall_lasting
 from harness.rehearsal.statistics import Stall
 from harness.report.page import render
 from harness.report.rehearsal.json_data import rehearsal_data
-from harness.report.rehearsal.stalls import ENDED_BY_RERUN, describe_exempt_runs, format_run_stalls
-from harness.report.rehearsal.text import describe_gaps, rehearsal_lines
+from harness.report.rehearsal.stalls import ENDED_BY_RERUN, format_run_stalls
+from harness.report.rehearsal.text import describe_gaps
 from tests.support.cli import ovnswap
 from tests.support.html_page import Reader
-from tests.support.messages import build_reasons, labeled, mentions
-from tests.support.rehearsal_page import CASE, FAULT_FREE, build_page, build_rehearsal, faulty_run
+from tests.support.messages import build_reasons, mentions
+from tests.support.rehearsal_page import CASE, FAULT_FREE, build_page, build_rehearsal, faulty_run, format_rehearsal
 
 NODE_LOSS = faulty_run("9:during:node-loss@ams-1", stalls=(48.0, 71.0))
 RUNS = (
@@ -57,22 +57,18 @@ def test_stalls_separate_other_actors_and_omit_exempt_and_ineffective_runs() -> 
     assert data["worst"]["stall"]["seconds"] == 640.0
 
 
-@pytest.mark.parametrize("details", [False, True])
-def test_text_has_stalls_and_exempt_faults(details: bool) -> None:
+def test_details_have_stalls_and_their_replay_commands() -> None:
     rehearsal = build_rehearsal(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE))
-    text = "\n".join(rehearsal_lines(rehearsal, details=details))
+    text = format_rehearsal(rehearsal, details=True)
     assert mentions(text, " 2 s", "71 s", "12 s", "640 s", "--at 9:during:node-loss@ams-1", "--at 7:during:reinstall")
-    assert "wipe" in labeled(text, "risk")[0]
+    assert "wipe" in text
     assert rehearsal.verdict == "passed"
 
 
 @pytest.mark.parametrize(("idle", "is_long"), [(40.0, True), (41.0, False)])
-def test_report_warns_only_if_stall_far_exceeds_idle_cluster(idle: float, is_long: bool) -> None:
+def test_stall_is_long_only_if_stall_far_exceeds_idle_cluster(idle: float, is_long: bool) -> None:
     rehearsal = build_rehearsal((NODE_LOSS,), idle_stall=Stall(idle, CASE))
-    text = "\n".join(rehearsal_lines(rehearsal, details=False))
-    assert any("node-loss" in warning for warning in labeled(text, "warning")) == is_long
     assert rehearsal_data(rehearsal)["stalls"]["withFault"]["isLong"] == is_long
-    assert not labeled(text, "risk")
 
 
 def test_stall_that_needs_repair_is_worse_than_longer_stall_that_ends() -> None:
@@ -80,7 +76,7 @@ def test_stall_that_needs_repair_is_worse_than_longer_stall_that_ends() -> None:
     rehearsal = build_rehearsal((lost, NODE_LOSS))
     worst = rehearsal_data(rehearsal)["stalls"]["withFault"]
     assert (worst["seconds"], worst["needsRepair"], worst["isLong"]) == (20.0, True, True)
-    assert "until repair" in "\n".join(rehearsal_lines(rehearsal, details=False))
+    assert "until repair" in format_rehearsal(rehearsal)
 
 
 def test_stall_that_lab_ended_needs_repair_although_quorum_remained() -> None:
@@ -88,26 +84,21 @@ def test_stall_that_lab_ended_needs_repair_although_quorum_remained() -> None:
     worst = rehearsal_data(build_rehearsal((split, NODE_LOSS)))["stalls"]["withFault"]
     assert (worst["seconds"], worst["needsRepair"]) == (65.0, True)
     for run, is_lasting in ((split, True), (NODE_LOSS, False)):
-        text = "\n".join(rehearsal_lines(build_rehearsal((run,)), details=False))
+        text = format_rehearsal(build_rehearsal((run,)))
         page = Reader(render(build_page((run,)))).text
         assert ["until repair" in output for output in (text, page, format_run_stalls(run))] == [is_lasting] * 3
 
 
 def test_text_and_page_name_step_of_fault() -> None:
     titles = {9: "wait for a pod on ams-4"}
-    text = "\n".join(rehearsal_lines(build_rehearsal((NODE_LOSS,), step_titles=titles), details=False))
+    text = format_rehearsal(build_rehearsal((NODE_LOSS,), step_titles=titles), details=True)
     assert titles[9] in text
     assert titles[9] in build_page((NODE_LOSS,), step_titles=titles).highlights[0].tables[0].rows[1][-1]
 
 
-def test_banner_names_faults_of_exempt_runs_only_if_there_are_any() -> None:
-    assert "wipe" in labeled("\n".join(build_page(RUNS).conclusion), "risk")[0]
-    assert not labeled("\n".join(build_page((NODE_LOSS,)).conclusion), "risk")
-
-
-def test_page_has_stalls_and_exempt_runs_before_cluster_facts() -> None:
-    html = render(build_page(RUNS, idle_stall=Stall(12.0, CASE)))
-    top = Reader(html.partition('<section aria-label="Summary">')[0]).text
+def test_page_has_stalls_and_exempt_runs_before_grid() -> None:
+    html = render(build_page(RUNS, fault_free_stall=2.0, idle_stall=Stall(12.0, CASE)))
+    top = Reader(html.partition('<section class="results-grid">')[0]).text
     assert mentions(top, "2 s", "71 s", "12 s", "640 s", "--at 7:during:reinstall", "--at 2:before:wipe@ams-2")
 
 
@@ -120,7 +111,7 @@ def test_first_round_has_gaps_only_if_fault_is_missing_at_step(is_complete: bool
         rehearsal.tally.tried.remove((5, "crash"))
     assert bool(describe_gaps(rehearsal)) != is_complete
     assert rehearsal.verdict == "incomplete"
-    assert "--runs" in rehearsal_lines(rehearsal, details=False)[-1]
+    assert "--runs" in format_rehearsal(rehearsal).splitlines()[-1]
 
 
 def test_event_log_distinguishes_resumed_writes_from_end_of_run() -> None:
@@ -214,28 +205,11 @@ def test_printed_replay_commands_show_same_stalls(tmp_path: Path) -> None:
         assert replayed_data["longestStallSeconds"] == exempt["longestStallSeconds"]
 
 
-def test_risk_line_names_worst_damage_first() -> None:
-    def build_exempt_run(fault: str, *reasons: str) -> RunSummary:
-        return faulty_run(fault, verdict=Verdict.LAID, problems=build_reasons("also idle", *reasons))
-
-    paused = build_exempt_run("6:before:foreign-pause", "L1: the rollout is paused")
-    wiped = build_exempt_run("2:before:wipe@ams-2", "L1: no leader", "S15: nb has 2 cluster ids")
-    line = describe_exempt_runs(build_rehearsal((paused, paused, wiped)))
-    assert line.index("split brain (wipe)") < line.index("foreign-pause")
-    assert "split brain" not in describe_exempt_runs(build_rehearsal((paused,)))
-
-
-def test_warning_names_longest_quorum_loss() -> None:
-    runs = (faulty_run("3:before:crash@ams-1", without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
-    text = "\n".join(rehearsal_lines(build_rehearsal(runs), details=False))
-    assert any(mentions(warning, "quorum loss", "bridge", "17 s") for warning in labeled(text, "warning"))
-
-
 @pytest.mark.parametrize("needs_rerun", [True, False])
 def test_reports_state_whether_rerun_ended_stall(needs_rerun: bool) -> None:
     run = faulty_run("7:during:helm", stalls=(400.0, 400.0), stalls_until_rerun=needs_rerun)
     rehearsal = build_rehearsal((run,))
-    text, page = "\n".join(rehearsal_lines(rehearsal, details=False)), Reader(render(build_page((run,)))).text
+    text, page = format_rehearsal(rehearsal, details=True), Reader(render(build_page((run,)))).text
     assert [ENDED_BY_RERUN in output for output in (text, page, format_run_stalls(run))] == [needs_rerun] * 3
     assert rehearsal_data(rehearsal)["stalls"]["withOtherActor"]["needsRerun"] == needs_rerun
 

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 
 from harness.cluster import Versions
 from harness.cluster.spec import ClusterSpec
-from harness.procedures.request import PlanRequest
+from harness.procedures.request import PlanRequest, build_plan
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.exposure import ExposedStep, Exposure
 from harness.rehearsal.faults.catalogue import FAULTS
+from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RunSummary, Verdict
 from harness.rehearsal.statistics import RehearsalTally
 from harness.report.page import Page
+from harness.report.rehearsal.baseline import Baseline
+from harness.report.rehearsal.decision import build_decision
+from harness.report.rehearsal.decision_text import rehearsal_lines
 from harness.report.rehearsal.lab import LabOrigin
 from harness.report.rehearsal.page import rehearsal_page
 from tests.support.html_page import recording
@@ -69,6 +74,16 @@ def build_rehearsal(runs: tuple[RunSummary, ...] = RUNS, **changes: object) -> R
     return replace(rehearsal, **changes)  # type: ignore[arg-type]
 
 
+def build_baseline(case: Case = CASE, fault_free: RunSummary = FAULT_FREE) -> Baseline:
+    with closing(open_lab(case)) as lab:
+        return Baseline(build_plan(case.request, lab.view(), lab.files), lab.view(), fault_free, recording())
+
+
+def format_rehearsal(rehearsal: Rehearsal, *, details: bool = False) -> str:
+    decision = build_decision(rehearsal, build_baseline(rehearsal.case))
+    return "\n".join(rehearsal_lines(rehearsal, decision, details=details))
+
+
 def build_page(
     runs: tuple[RunSummary, ...] = RUNS,
     origin: LabOrigin = ORIGIN,
@@ -77,4 +92,4 @@ def build_page(
 ) -> Page:
     rehearsal = build_rehearsal(runs, **changes)
     recordings = [recording() for _ in rehearsal.tally.failures]
-    return rehearsal_page(rehearsal, recordings, baseline=recording(), fault_free=fault_free, origin=origin)
+    return rehearsal_page(rehearsal, build_baseline(rehearsal.case, fault_free), recordings, origin)

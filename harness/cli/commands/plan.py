@@ -49,6 +49,7 @@ from harness.procedures.steps import CompareBackup, RestoreBackup
 from harness.rehearsal.durations import UNKNOWN_DURATIONS, Durations, estimate_durations
 from harness.report import json_data
 from harness.report.layout import wrap_if_prose
+from harness.report.plan_changes import list_changes
 from harness.report.plan_text import StyledLine, plan_lines, summary_lines
 from harness.util.quoting import quote_path
 
@@ -245,6 +246,7 @@ def _format_plan(
     )
     next_commands = [] if example_notice or new_plan.refusals else next_commands
     lines = [*(StyledLine(line, "warning") for line in example_notice), *([StyledLine("")] if example_notice else [])]
+    changes = list_changes(new_plan, snapshot.view)
     if steps or step_commands or details:
         cluster_check = ClusterIdentity.from_plan(new_plan, snapshot.view).check_lines() if step_commands else []
         lines += plan_lines(
@@ -256,9 +258,10 @@ def _format_plan(
             next_commands,
             details=details,
             cluster_check=cluster_check,
+            changes=changes,
         )
     else:
-        lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands)
+        lines += summary_lines(new_plan, rows, times, source.lab_description, next_commands, changes=changes)
     return lines + [StyledLine(part) for line in source_lines(snapshot) for part in wrap_if_prose(line)]
 
 

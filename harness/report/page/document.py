@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 from itertools import groupby
+from typing import TYPE_CHECKING
 
 import jinja2
 from markupsafe import Markup
@@ -17,6 +18,9 @@ from harness.report.page.charts import MIN_STALL_SECONDS, configuration_interval
 from harness.report.wording import format_violation
 from harness.util.durations import format_signed_clock
 from harness.util.quoting import clean
+
+if TYPE_CHECKING:
+    from harness.report.rehearsal.decision import Decision
 
 STOPPED_ON_REQUEST = "stopped on request"
 """The verdict of a run that stopped at a safe point at the user's request."""
@@ -171,7 +175,9 @@ class Page:
     grid: Grid | None = None
     """The results by step and fault type, which appear before ``tables``."""
     highlights: tuple[PageSection, ...] = ()
-    """The sections directly below the verdict. Only the explanation of a failure comes before them."""
+    """The sections between the facts and the grid."""
+    decision: Decision | None = None
+    """The first screen of a rehearsal's report."""
 
     @property
     def lab_label(self) -> str:
@@ -188,6 +194,8 @@ def render(page: Page) -> str:
     """Render the report as self-contained HTML, with inline CSS and charts and no scripts or external resources."""
     templates = resources.files("harness.report.page").joinpath("templates")
     style = templates.joinpath("page.css").read_text("utf-8")
+    if page.decision is not None:
+        style += templates.joinpath("decision.css").read_text("utf-8")
     if page.grid is not None:
         style += templates.joinpath("grid.css").read_text("utf-8")
     sections = [RunSection(number, run, tuple(map(_build_panel, run.shown))) for number, run in enumerate(page.runs, 1)]

@@ -61,7 +61,7 @@ def list_omissions(stubs: Sequence[str], command_steps: int, skipped_steps: Sequ
         yield Remark("limits", describe_command_steps(command_steps))
     if skipped_steps:
         count = count_noun(len(skipped_steps), "skipped step")
-        yield Remark("limits", f"a handover skipped: {', '.join(skipped_steps)}", count)
+        yield Remark("limits", f"a takeover skipped: {', '.join(skipped_steps)}", count)
 
 
 def list_disruptions(fault_free_stall: float, handovers: SkippedHandovers) -> Iterator[Remark]:
@@ -87,4 +87,4 @@ def describe_cause(run: RunSummary) -> str:
 def format_first_failure(number: int, run: RunSummary) -> str:
     """Return the progress line that announces the first failure, which is in run ``number``."""
     faults = ", ".join(map(str, run.case.planned_faults)) or "no fault"
-    return clean(f"first failure: run {number} ({faults}): {run.verdict.value}: {run.reasons[0]}")
+    return clean(f"first failure: run {number} ({faults}): {run.outcome}: {run.reasons[0]}")

@@ -7,7 +7,6 @@ from typing import Any
 
 from harness.rehearsal.case import Case
 from harness.rehearsal.exposure import Exposure, FailureCost
-from harness.report.rehearsal.brief import Remark
 from harness.util.phrases import count_noun
 
 
@@ -39,15 +38,6 @@ def _describe_lab_time(exposure: Exposure) -> str:
     if not exposure.pod_restarts:
         return "lab time"
     return f"lab time, with {count_noun(exposure.pod_restarts, 'pod restart')}; real pods can take longer"
-
-
-def summarize_exposure(exposure: Exposure) -> Remark:
-    """Return the warning about ``exposure`` for a short report."""
-    if exposure.is_permanent:
-        return Remark("warning", "no fault tolerance after the change")
-    duration = f"no fault tolerance for {exposure.seconds:.0f} s"
-    restarts = f", {count_noun(exposure.pod_restarts, 'pod restart')}" if exposure.pod_restarts else ""
-    return Remark("warning", f"{duration} ({_describe_lab_time(exposure)})", f"{duration} (lab time{restarts})")
 
 
 def _format_steps(numbers: Sequence[int], noun: str) -> str:

@@ -1,13 +1,12 @@
 """Build the HTML report of a rehearsal, in the order in which a change board reads it.
 
-The verdict, the worst stalls and the exempt runs come first, and then the cluster's identity and a grid of all results.
-The measurements, the plan, the rollback and the other risks follow. The details of the test and the timelines are last.
+The decision fills the first screen. The evidence follows: the cluster's identity, the stalls and the exempt runs with
+their replay commands, a grid of all results, the measurements, the plan, the details of the test and the timelines.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -17,13 +16,10 @@ from harness.cluster.preflight import WARN
 from harness.cluster.procedure_names import ProcedureName
 from harness.cluster.runs.recording import Recording
 from harness.procedures.plan import ClusterFingerprint, Plan
-from harness.procedures.request import build_plan
 from harness.procedures.steps import Backup, RunCommand, Step
-from harness.rehearsal import single_run
 from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
-from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
 from harness.rehearsal.statistics import WORST_FIRST, CellResults, WorstValue
 from harness.rehearsal.verdict import Verdict
@@ -31,13 +27,14 @@ from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.document import Grid, GridCell, GridRow, PageSection
 from harness.report.plan_impact import format_rollback, format_workload_impact
 from harness.report.plan_text import format_ranges, format_tolerance
+from harness.report.rehearsal.baseline import Baseline
+from harness.report.rehearsal.decision import build_decision
 from harness.report.rehearsal.exposure import exposure_facts
 from harness.report.rehearsal.lab import UNCOPIED_LABEL, UNKNOWN_ORIGIN, LabOrigin, describe_uncopied
 from harness.report.rehearsal.stalls import (
     ENDED_BY_RERUN,
     STALL_EFFECT,
     StallRow,
-    describe_exempt_runs,
     describe_step,
     format_stall,
     list_stall_rows,
@@ -45,21 +42,18 @@ from harness.report.rehearsal.stalls import (
 )
 from harness.report.rehearsal.text import (
     METRIC_NAMES,
-    VERDICT_NAMES,
-    conclusion_lines,
     describe_coverage,
-    describe_gaps,
     find_worst_failure,
     group_by_fault_type,
+    name_verdicts,
     replay_command,
-    short_verdict_line,
     stall_replay_command,
     step_rows,
 )
 from harness.report.status_text import describe_checks
 from harness.report.switch_text import format_switch_facts
 from harness.report.wording import format_violation
-from harness.util.durations import format_clock_with_hours, format_minutes, format_seconds
+from harness.util.durations import format_clock_with_hours, format_seconds
 from harness.util.files import display_name
 from harness.util.phrases import count_noun
 from harness.util.quoting import clean
@@ -84,13 +78,12 @@ _OTHER_OUTCOMES = {
 _NOT_TRIED = GridCell("not-tried", "?", "not tried")
 _NOT_APPLICABLE = GridCell("not-applicable", "", "does not apply to the step")
 
-OUTCOME_NAMES = VERDICT_NAMES | {Verdict.LAID: "exempt"}
 _OUTCOME_MEANINGS = {
     Verdict.DONE: "The change finished, and the cluster is healthy.",
     Verdict.REFUSED: "The procedure stopped safely and gave a reason. The change did not finish.",
     Verdict.VOID: "The fault changed nothing, so the run provides no evidence.",
     Verdict.LAID: "The fault broke the cluster, as it does without the procedure. The run neither passed nor failed.",
-    Verdict.STUCK: "The run failed, because the cluster is not healthy at the end or work was left undone.",
+    Verdict.STUCK: "The run failed, because it left an unhealthy cluster or unfinished work, or stalled too long.",
     Verdict.UNSAFE: "The run failed, because it violated a safety property, for example by losing data or quorum.",
 }
 _ROLE_NAMES = {
@@ -103,63 +96,50 @@ _ROLE_NAMES = {
     "sb-follower": "an sb follower",
 }
 
-_HEADINGS = ("step", "title", "takes", "failures tolerated", "fault types tried")
+_HEADINGS = ("step", "title", "takes", "fault tolerance", "fault types tried")
 _LEGEND = (
-    '"Takes" is minutes and seconds in the simulated run without faults. "Failures tolerated" is the forecast number '
+    '"Takes" is minutes and seconds in the simulated run without faults. "Fault tolerance" is the forecast number '
     "of server failures that nb/sb can survive (worst case > at the end of the step). The forecast is cautious, "
     "so it can be lower than in the simulated run, which determines the exposure below."
 )
 
+_LATER_CHANGES = "This report does not cover later changes to the cluster. Run ovnswap check just before the change."
 _EXPOSURE_LABELS = {"cost": "cost of a failure", "members": "how to avoid the exposure"}
 
 
 def rehearsal_page(
-    rehearsal: Rehearsal,
-    recordings: Sequence[Recording],
-    steps: Sequence[Step] = (),
-    baseline: Recording | None = None,
-    *,
-    fault_free: RunSummary | None = None,
-    origin: LabOrigin = UNKNOWN_ORIGIN,
+    rehearsal: Rehearsal, baseline: Baseline, recordings: Sequence[Recording], origin: LabOrigin = UNKNOWN_ORIGIN
 ) -> Page:
     """Return the HTML report of the rehearsal result ``rehearsal``.
 
     Args:
         recordings: The timelines of the first failures.
-        steps: The steps to list. By default, they are taken from the rehearsed plan.
-        baseline: The timeline of the fault-free run.
-        fault_free: The result of that run. If it is missing, the run is simulated again.
         origin: The collection time and the assumptions of the input files.
     """
-    with closing(open_lab(rehearsal.case)) as lab:
-        view = lab.view()
-        plan = build_plan(rehearsal.case.request, view, lab.files)
-    if steps:
-        plan = replace(plan, steps=tuple(steps))
-    fault_free = fault_free or single_run.run(rehearsal.case)
-    runs = list(_failure_runs(rehearsal, recordings))
-    if baseline is not None:
-        # The timeline of a successful recovery also shows an outage, so only the verdict decides whether it failed.
-        heading = fault_free.verdict.value, "wrong" if fault_free.has_failed else "good"
-        shown = DisplayedRecording(baseline, "simulated", replay_command(rehearsal.case, rehearsal.options), heading)
-        runs.append(ReportRun("Baseline run without faults", (shown,)))
+    plan, view, fault_free = baseline.plan, baseline.view, baseline.run
+    decision = build_decision(rehearsal, baseline)
+    # The timeline of a successful recovery also shows an outage, so only the verdict decides whether it failed.
+    heading = fault_free.outcome, "wrong" if fault_free.has_failed else "good"
+    replay = replay_command(rehearsal.case, rehearsal.options)
+    shown = DisplayedRecording(baseline.recording, "simulated", replay, heading)
+    runs = [*_failure_runs(rehearsal, recordings), ReportRun("Baseline run without faults", (shown,))]
     other_failures = _other_failures_table(rehearsal, len(recordings))
     worst = find_worst_failure(rehearsal)
     return Page(
         title=f"Rehearsal: {rehearsal.case.request.subject}, {rehearsal.case.request.procedure} procedure",
         verdict=rehearsal.verdict,
-        summary=short_verdict_line(rehearsal).removeprefix("verdict: ").removeprefix(f"{rehearsal.verdict}: "),
-        conclusion=tuple(line for line in (*conclusion_lines(rehearsal), describe_exempt_runs(rehearsal)) if line),
+        summary=decision.summary,
+        decision=decision,
         replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
         facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
         tables=(other_failures,) if other_failures.rows else (),
         runs=tuple(runs),
         backend=rehearsal.backend,
         grid=build_grid(rehearsal, plan.steps, fails_without_faults=fault_free.has_failed),
-        highlights=tuple(_build_summary_sections(replace(rehearsal, fault_free_stall=max(fault_free.stalls)))),
+        highlights=tuple(_build_summary_sections(rehearsal)),
         sections=(
             _build_results_section(rehearsal, fault_free),
-            _build_plan_section(rehearsal, plan, view, baseline),
+            _build_plan_section(rehearsal, baseline),
             build_rollback_section(plan, view, fault_free),
             _build_risks_section(rehearsal, plan),
             _build_faults_section(rehearsal),
@@ -212,7 +192,7 @@ def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iter
         times = "once" if group.count == 1 else f"{group.count} times"
         replay = replay_command(group.shortest_run.case, rehearsal.options)
         yield ReportRun(
-            f"{group.verdict.value}: {format_violation(group.shortest_run.reasons[0])}",
+            f"{group.shortest_run.outcome}: {format_violation(group.shortest_run.reasons[0])}",
             (DisplayedRecording(recording, rehearsal.where, replay),),
             f"{times} ({fault_counts})" + (f"; OVS bug: {group.ovs_bug}" if group.ovs_bug else ""),
         )
@@ -221,7 +201,7 @@ def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iter
 def _other_failures_table(rehearsal: Rehearsal, recorded_count: int) -> Table:
     """Return a table of the failures after the first ``recorded_count``, which are the ones with a timeline."""
     rows = tuple(
-        (failure.verdict.value, str(failure.count), clean(failure.example))
+        (failure.shortest_run.outcome, str(failure.count), clean(failure.example))
         for failure in rehearsal.tally.failures[recorded_count:]
     )
     return Table("Failures without a timeline", ("outcome", "runs", "description"), rows, frozenset(range(len(rows))))
@@ -242,8 +222,7 @@ def _build_stalls_section(rehearsal: Rehearsal) -> PageSection:
     if rehearsal.backend != "sim":
         note += " The times without a fault and without a change in progress are simulated."
     headings = ("case", "longest wait", "same fault on an idle cluster (worst member)", "fault", "injected at")
-    long_rows = frozenset(index for index, row in enumerate(rows) if row.is_long)
-    table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), long_rows, note)
+    table = Table("", headings, tuple(_format_cells(rehearsal, row) for row in rows), note=note)
     commands = tuple(
         (f"Replay command for {name_faults(row.stall)}", stall_replay_command(rehearsal, row.stall.case))
         for row in rows
@@ -276,7 +255,7 @@ def _build_exempt_section(rehearsal: Rehearsal) -> PageSection:
         commands.append((f"Replay the example in row {number}", command))
     note = "The plan does not protect against these faults. The waits above leave out these runs."
     table = Table("", ("runs", "faults", "example of the damage", "why they are exempt"), tuple(rows), note=note)
-    return PageSection("Remaining risks: exempt runs", tables=(table,), commands=tuple(commands), folds_commands=True)
+    return PageSection("Exempt runs", tables=(table,), commands=tuple(commands), folds_commands=True)
 
 
 def build_grid(rehearsal: Rehearsal, steps: Sequence[Step], *, fails_without_faults: bool = False) -> Grid:
@@ -329,7 +308,7 @@ def _build_row(rehearsal: Rehearsal, number: int, step: Step, faults: Sequence[N
 
 def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
     worst = results.worst
-    result = OUTCOME_NAMES[worst.verdict]
+    result = worst.verdict.label
     details = [f"Fault: {_describe_planned_fault(fault)}" for fault in worst.case.planned_faults]
     if worst.verdict is not Verdict.VOID:
         result += f", write stall {format_seconds(worst.stall)}"
@@ -344,9 +323,7 @@ def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
 
 def _describe_runs(results: CellResults) -> str:
     verdicts = results.verdicts
-    counts = ", ".join(
-        f"{verdicts[verdict]:,} {OUTCOME_NAMES[verdict]}" for verdict in WORST_FIRST if verdicts[verdict]
-    )
+    counts = ", ".join(f"{verdicts[verdict]:,} {verdict.label}" for verdict in WORST_FIRST if verdicts[verdict])
     text = f"Worst of {count_noun(verdicts.total(), 'run')}: {counts}."
     if results.longest_stall > results.worst.stall:
         text += f" The longest write stall among them is {format_seconds(results.longest_stall)}."
@@ -394,7 +371,7 @@ def _describe_fault_free_run(run: RunSummary) -> str:
     if run.verdict is Verdict.DONE:
         return "Without faults, the change finished and left a healthy cluster."
     reason = f": {format_violation(run.reasons[0])}" if run.reasons else "."
-    return f"Even without faults, the run ended {OUTCOME_NAMES[run.verdict]}{reason}"
+    return f"Even without faults, the outcome was {run.outcome}{reason}"
 
 
 def _worst_case_cells(worst: WorstValue | None) -> tuple[str, str]:
@@ -417,9 +394,8 @@ def _describe_fault(name: str) -> str:
 def _runs_table(rehearsal: Rehearsal) -> Table:
     tally = rehearsal.tally
     outcomes = [verdict for verdict in Verdict if tally.verdicts[verdict]]
-    rows = [
-        (OUTCOME_NAMES[outcome], f"{tally.verdicts[outcome]:,}", _OUTCOME_MEANINGS[outcome]) for outcome in outcomes
-    ]
+    names = name_verdicts(tally)
+    rows = [(names[outcome], f"{tally.verdicts[outcome]:,}", _OUTCOME_MEANINGS[outcome]) for outcome in outcomes]
     total = f"The full rehearsal of the selected fault types has {count_noun(rehearsal.total, 'run')}."
     if rehearsal.stopped:
         total += f" This one stopped early ({clean(rehearsal.stopped)})."
@@ -451,7 +427,7 @@ def _faults_table(rehearsal: Rehearsal) -> Table:
             bad.add(len(rows))
         cells = (str(counts[outcome] or "-") for outcome in outcomes)
         rows.append((name, _describe_fault(name), *cells, *map(format_seconds, stalls[name])))
-    names = (OUTCOME_NAMES[outcome] for outcome in outcomes)
+    names = (name_verdicts(rehearsal.tally)[outcome] for outcome in outcomes)
     headings = ("fault", "what happens", *names, "longest nb stall", "longest sb stall")
     notes = ["Each run is counted in the rows of both its faults."] if rehearsal.pairs else []
     if rehearsal.tally.exempt_runs:
@@ -459,40 +435,21 @@ def _faults_table(rehearsal: Rehearsal) -> Table:
     return Table("Outcomes by fault type", headings, tuple(rows), frozenset(bad), " ".join(notes))
 
 
-def _build_plan_section(rehearsal: Rehearsal, plan: Plan, view: ClusterView, baseline: Recording | None) -> PageSection:
-    """Return the section that lists the steps. ``view`` shows the lab, and ``baseline`` is the fault-free run."""
-    seconds = _measure_steps(baseline)
-    summary = f"The plan has {count_noun(len(plan.steps), 'step')}."
-    if seconds and len(seconds) == len(plan.steps):
-        summary += (
-            f" Without faults, it takes about {format_minutes(sum(seconds.values()))} in the simulator."
-            " It can take longer on a real cluster, especially with many nodes."
-        )
-    rows, without_quorum = list[tuple[str, ...]](), set[int]()
+def _build_plan_section(rehearsal: Rehearsal, baseline: Baseline) -> PageSection:
+    """Return the section that lists the steps."""
+    plan, view, seconds = baseline.plan, baseline.view, baseline.step_seconds
+    rows = list[tuple[str, ...]]()
     for index, (forecast, cells) in enumerate(zip(plan.forecast(view), step_rows(rehearsal, plan.steps), strict=True)):
         number, tried, title = cells
         takes = format_clock_with_hours(seconds[index + 1]) if index + 1 in seconds else "-"
         rows.append((number, title, takes, format_tolerance(forecast), tried))
-        if min(*forecast.during.values(), *forecast.after.values()) < 0:
-            without_quorum.add(index)
-    table = Table("Steps of the plan", _HEADINGS, tuple(rows), frozenset(without_quorum), _LEGEND)
-    points = [summary]
+    table = Table("Steps of the plan", _HEADINGS, tuple(rows), note=_LEGEND)
+    points = [f"The plan has {count_noun(len(plan.steps), 'step')}."]
     # Other procedures may restart the clients in ways whose impact has not been measured.
     if plan.procedure == ProcedureName.GUARDED:
         # The lab may have fewer nodes than the real cluster, so do not give their number.
         points += format_workload_impact(plan, view, counts_nodes=False)
     return PageSection("Plan", points=tuple(map(clean, points)), tables=(table,))
-
-
-def _measure_steps(baseline: Recording | None) -> dict[int, float]:
-    """Return the duration of each step that succeeded in the first attempt of ``baseline``, by step number."""
-    if baseline is None or not baseline.attempts:
-        return {}
-    return {
-        step.number: step.ended - step.started
-        for step in baseline.attempts[0].steps
-        if step.ended is not None and step.outcome in ("done", "skipped")
-    }
 
 
 def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary) -> PageSection:
@@ -515,10 +472,10 @@ def build_rollback_section(plan: Plan, view: ClusterView, fault_free: RunSummary
 
 
 def _build_risks_section(rehearsal: Rehearsal, plan: Plan) -> PageSection:
-    """Return the section with the exposure, the faults that do damage, and the limits of the rehearsal."""
-    risks = (*_measured_risks(rehearsal), *_plan_risks(plan), *_untested_risks(rehearsal))
-    table = Table("", ("risk", "description"), tuple((label, clean(text)) for label, text in risks))
-    return PageSection("Remaining risks", tables=(table,))
+    """Return the section with the details of the exposure, and the plan's own warnings and notes."""
+    risks = (*_measured_risks(rehearsal), *_plan_risks(plan), ("later changes", _LATER_CHANGES))
+    table = Table("", ("subject", "description"), tuple((label, clean(text)) for label, text in risks))
+    return PageSection("Exposure and notes", tables=(table,))
 
 
 def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
@@ -527,15 +484,6 @@ def _measured_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         yield _EXPOSURE_LABELS.get(label, label), f"{text[0].upper()}{text[1:]}."
     for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers):
         yield label, f"{text}."
-    if tally.passed_with_quorum_loss:
-        runs = count_noun(tally.passed_with_quorum_loss, "run")
-        yield "quorum loss", f"The fault caused quorum loss in {runs} that passed. Writes stop until quorum returns."
-    if refused := tally.verdicts[Verdict.REFUSED]:
-        runs = count_noun(refused, "run")
-        yield "unfinished change", f"The procedure stopped safely in {runs}. An operator must then finish the change."
-    if tally.exempt_runs:
-        runs = count_noun(tally.exempt_runs, "run")
-        yield "exempt runs", f"The fault broke the cluster in {runs}. The plan does not protect against these faults."
 
 
 def _plan_risks(plan: Plan) -> Iterator[tuple[str, str]]:
@@ -544,19 +492,3 @@ def _plan_risks(plan: Plan) -> Iterator[tuple[str, str]]:
             yield "preflight warning", message
     for note in plan.notes:
         yield "note on the plan", note
-
-
-def _untested_risks(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
-    if gaps := describe_gaps(rehearsal):
-        coverage = describe_coverage(rehearsal.tally, rehearsal.cells)
-        yield "incomplete coverage", f"{gaps[0].upper()}{gaps[1:]}. The runs covered {coverage}."
-    elif rehearsal.stopped:
-        runs = f"{rehearsal.tally.runs:,} of {count_noun(rehearsal.total, 'run')}"
-        yield "incomplete coverage", f"The rehearsal stopped after {runs}."
-    limit = "two faults" if rehearsal.pairs else "one fault"
-    simulated = "Kubernetes and the database servers were" if rehearsal.backend == "sim" else "Kubernetes was"
-    yield "not tested", f"No run had more than {limit}. {simulated} simulated, and the lab has no pod traffic."
-    yield (
-        "later changes",
-        "This report does not cover later changes to the cluster. Run ovnswap check just before the change.",
-    )

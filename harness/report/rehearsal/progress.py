@@ -13,7 +13,7 @@ from rich.text import Text
 
 from harness.rehearsal.statistics import RehearsalTally
 from harness.rehearsal.verdict import Verdict
-from harness.report.rehearsal.text import METRIC_NAMES, VERDICT_NAMES, describe_coverage
+from harness.report.rehearsal.text import METRIC_NAMES, describe_coverage, name_verdicts
 from harness.util.durations import format_rough_duration
 
 MIN_RUNS_FOR_RATE = 20
@@ -107,7 +107,7 @@ class RehearsalLive:
         outcomes = Text()
         for verdict in (candidate for candidate in Verdict if tally.verdicts[candidate]):
             style = "bold red" if verdict in (Verdict.UNSAFE, Verdict.STUCK) else ""
-            outcomes.append(f"{tally.verdicts[verdict]} {VERDICT_NAMES[verdict]}  ", style=style)
+            outcomes.append(f"{tally.verdicts[verdict]} {name_verdicts(tally)[verdict]}  ", style=style)
         table.add_row("outcomes", outcomes)
         table.add_row("coverage", Text(describe_coverage(tally, self._cells)))
         table.add_row("", ProgressBar(total=self._cells, completed=len(tally.tried), width=WIDTH))

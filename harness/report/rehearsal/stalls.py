@@ -10,10 +10,8 @@ from harness.rehearsal.campaign import Rehearsal
 from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.single_run import RunSummary
-from harness.rehearsal.statistics import ExemptDamage, Stall
+from harness.rehearsal.statistics import Stall
 from harness.report.layout import wrap_text
-from harness.report.rehearsal.brief import Remark
-from harness.util.phrases import count_noun
 from harness.util.quoting import clean
 
 LONG_STALL_MARGIN = 30.0
@@ -29,11 +27,6 @@ class StallRow:
     condition: str
     stall: Stall
     idle: Stall | None = None
-
-    @property
-    def is_long(self) -> bool:
-        """Whether the run had a fault, and stalled much longer than an idle cluster does with that fault."""
-        return bool(self.stall.case.planned_faults) and _is_long(self.stall, self.idle)
 
 
 def _is_long(stall: Stall, idle: Stall | None) -> bool:
@@ -68,16 +61,6 @@ def describe_step(rehearsal: Rehearsal, fault: PlannedFault) -> str:
     return f"step {fault.step} ({clean(title)})" if title else f"step {fault.step}"
 
 
-def describe_exempt_runs(rehearsal: Rehearsal) -> str:
-    """Return a line that names the damage and the faults of the exempt runs, worst first, or "" if there are none."""
-    faults = rehearsal.tally.exempt_damage
-    if not faults:
-        return ""
-    parts = [f"{damage.value} ({', '.join(sorted(faults[damage]))})" for damage in ExemptDamage if damage in faults]
-    runs = count_noun(rehearsal.tally.exempt_runs, "exempt run")
-    return f"risk: in {runs}, the fault alone caused {', '.join(parts)}"
-
-
 def name_faults(stall: Stall) -> str:
     """Return the names of the faults that caused ``stall``."""
     return " + ".join(fault.fault_name for fault in stall.case.planned_faults)
@@ -104,14 +87,6 @@ def stall_lines(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> Iterator
             yield f"{indent}{ENDED_BY_RERUN}"
         if row.stall.case.planned_faults:
             yield f"{indent}replay: {replay(row.stall.case)}"
-
-
-def list_stall_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
-    """Yield one warning that names the faults of the long stalls, if there are any."""
-    long_rows = [row for row in list_stall_rows(rehearsal) if row.is_long]
-    names = [name_faults(row.stall) for row in long_rows]
-    if names:
-        yield Remark("warning", f"long write stall after {' or '.join(names)}", "long write stall")
 
 
 def stall_data(rehearsal: Rehearsal, replay: Callable[[Case], str]) -> dict[str, Any]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import heapq
 import shlex
-import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -24,22 +23,9 @@ from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.rehearsal.verdict import Verdict
-from harness.report.layout import align_columns
-from harness.report.rehearsal.brief import (
-    WIDTH,
-    Remark,
-    describe_cause,
-    format_remarks,
-    list_disruptions,
-    list_omissions,
-)
-from harness.report.rehearsal.exposure import exposure_lines, summarize_exposure
-from harness.report.rehearsal.lab import format_releases, format_uncopied, list_release_remarks, list_uncopied_remarks
+from harness.report.layout import WIDTH, align_columns
+from harness.report.rehearsal.exposure import exposure_lines
 from harness.report.rehearsal.stalls import (
-    describe_exempt_runs,
-    format_stall,
-    list_stall_warnings,
-    name_faults,
     stall_lines,
 )
 from harness.report.switch_text import format_switch_facts
@@ -51,26 +37,12 @@ from harness.util.quoting import clean
 DEFAULT_LAB = ClusterSpec(members=3, spares=1)
 """The simulated cluster that ``ovnswap rehearse`` uses by default. Replay commands omit sizes that match it."""
 
-VERDICT_NAMES = {verdict: verdict.value for verdict in Verdict} | {
-    Verdict.VOID: "no effect",
-    Verdict.LAID: "attributed to the fault",
-}
-"""The human-readable name of each verdict. JSON output uses the enum values instead."""
-VERDICT_HEADINGS = {
-    Verdict.DONE: "DONE",
-    Verdict.REFUSED: "REFUSED",
-    Verdict.VOID: "NO EFFECT",
-    Verdict.LAID: "BY FAULT",
-    Verdict.STUCK: "STUCK",
-    Verdict.UNSAFE: "UNSAFE",
-}
 METRIC_NAMES = {
     "stall": "write stall",
     "tolerance 0": "time without fault tolerance",
     "no quorum": "time without quorum",
 }
 """The human-readable name of each worst-case metric."""
-_FULL_COVERAGE = "every fault type was tried at every step that changes the cluster"
 MAX_STEPS_WITH_TITLES = 3
 """The maximum number of steps that are listed with their titles."""
 MAX_FAULTS_LISTED = 5
@@ -235,31 +207,9 @@ def _suggest_complete_rehearsal(rehearsal: Rehearsal) -> str:
     return f"next: rerun without {', '.join(limits[:-1])} or {limits[-1]}"
 
 
-def rehearsal_lines(rehearsal: Rehearsal, *, details: bool = True) -> list[str]:
-    """Format the verdict, any coverage gaps, the failures with their replay commands, and the worst metrics.
-
-    If ``details`` is false, explain only one failure, and end with the verdict, its cause and the next command.
-    """
-    if not details:
-        verdict, remarks = short_verdict_line(rehearsal), conclusion_lines(rehearsal)
-        impact = [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
-        if find_worst_failure(rehearsal) is not None:  # A failure ends with its verdict, its cause and its replay.
-            cause, *releases = remarks
-            conclusion = [*impact, *releases, verdict, cause]
-        else:
-            conclusion = [verdict, *remarks, *impact]
-        return [*_evidence_lines(rehearsal), *conclusion, _suggest_next_command(rehearsal)]
-    tally = rehearsal.tally
-    lines = [verdict_line(rehearsal)]
-    if tally.runs and not tally.failed_runs:
-        gaps = describe_gaps(rehearsal)
-        lines += [f"missing: {gaps}" if gaps else f"coverage: {_FULL_COVERAGE}"]
-        lines += [_suggest_complete_rehearsal(rehearsal)] if rehearsal.verdict == INCOMPLETE else []
-    lines += format_releases([rehearsal.case.spec.versions])
-    lines += [f"{limit.label}: {clean(limit.text)}" for limit in _list_limits(rehearsal)]
-    lines += format_uncopied(rehearsal.case.spec)
-    lines += [f"{warning.label}: {warning.text}" for warning in list_stall_warnings(rehearsal)]
-    lines += [*_risk_lines(rehearsal), *_stall_lines(rehearsal)]
+def detail_lines(rehearsal: Rehearsal) -> list[str]:
+    """Format the evidence for the decision: stalls, failures and metrics, with fault names and replay commands."""
+    tally, lines = rehearsal.tally, _stall_lines(rehearsal)
     lines += exposure_lines(rehearsal.exposure, tally.exposure_cost)
     lines += [
         f"{label}: {text}" for label, text in format_switch_facts(rehearsal.switch_restarts, tally.skipped_handovers)
@@ -279,15 +229,9 @@ def _stall_lines(rehearsal: Rehearsal) -> list[str]:
     return list(stall_lines(rehearsal, partial(stall_replay_command, rehearsal)))
 
 
-def _risk_lines(rehearsal: Rehearsal) -> list[str]:
-    """Return the lines that name the faults of the exempt runs, which the stalls and the verdict leave out."""
-    line = describe_exempt_runs(rehearsal)
-    return textwrap.wrap(line, WIDTH, subsequent_indent="      ", break_on_hyphens=False)
-
-
 def _failure_lines(failure: FailureGroup, *, details: bool) -> Iterator[str]:
     frequency = f"{_format_count(failure.count)} ({_list_faults(failure, details=details)})"
-    yield f"{failure.verdict.value}, {frequency}: {clean(failure.example)}"
+    yield f"{failure.shortest_run.outcome}, {frequency}: {clean(failure.example)}"
     yield from (f"  {line}" for line in explanation_lines(failure.shortest_run))
     if details:
         yield "  event log:"
@@ -305,7 +249,8 @@ def find_worst_failure(rehearsal: Rehearsal) -> FailureGroup | None:
     return min(rehearsal.tally.failures, key=rank, default=None)
 
 
-def _evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
+def evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
+    """Yield the explanation of the worst failure, if there is one."""
     if (failure := find_worst_failure(rehearsal)) is not None:
         yield from _failure_lines(failure, details=False)
         if hidden := len(rehearsal.tally.failures) - 1:
@@ -313,50 +258,7 @@ def _evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
         yield ""
 
 
-def conclusion_lines(rehearsal: Rehearsal) -> list[str]:
-    """Return the lines below the verdict: the releases, and a failure's cause or the coverage, limits and warnings."""
-    versions = [rehearsal.case.spec.versions]
-    if (failure := find_worst_failure(rehearsal)) is not None:
-        cause = f"cause: {describe_cause(failure.shortest_run)}"
-        return [cause, *format_releases(versions), *format_uncopied(rehearsal.case.spec)]
-    if not rehearsal.tally.runs:
-        return [f"cause: {rehearsal.stopped}"] if rehearsal.stopped else []
-    coverage = Remark("coverage", _FULL_COVERAGE)
-    if gaps := describe_gaps(rehearsal):
-        coverage = Remark("sample", gaps, "not every fault type was tried at every step")
-    releases = list_release_remarks(versions)
-    return format_remarks([coverage, *_list_limits(rehearsal), *releases, *_list_warnings(rehearsal)])
-
-
-def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
-    if rehearsal.is_cut_short and not rehearsal.is_interrupted:
-        yield Remark("limits", rehearsal.stopped)
-    stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
-    yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
-    if rehearsal.case.request.accept_stall:
-        yield Remark("limits", "--accept-stall waives quorum loss and write stalls", "--accept-stall")
-
-
-def _list_warnings(rehearsal: Rehearsal) -> Iterator[Remark]:
-    tally, exposure = rehearsal.tally, rehearsal.exposure
-    yield from list_uncopied_remarks(rehearsal.case.spec)
-    yield from list_disruptions(rehearsal.fault_free_stall, tally.skipped_handovers)
-    if exposure is not None and exposure.steps:
-        yield summarize_exposure(exposure)
-    if tally.passed_with_quorum_loss:
-        runs = format_count(tally.passed_with_quorum_loss, "run")
-        yield Remark("warning", _describe_quorum_losses(tally), f"quorum loss in {runs}")
-    yield from list_stall_warnings(rehearsal)
-
-
-def _describe_quorum_losses(tally: RehearsalTally) -> str:
-    text = f"quorum loss in {format_count(tally.passed_with_quorum_loss, 'run')} that did not fail"
-    if (worst := tally.worst_quorum_loss) is None:
-        return text
-    return f"{text} (worst: {name_faults(worst)}, {format_stall(worst)})"
-
-
-def _suggest_next_command(rehearsal: Rehearsal) -> str:
+def suggest_next_command(rehearsal: Rehearsal) -> str:
     if (failure := find_worst_failure(rehearsal)) is not None:
         return f"next: {replay_command(failure.shortest_run.case, rehearsal.options)}"
     if rehearsal.verdict == INCOMPLETE:
@@ -366,7 +268,7 @@ def _suggest_next_command(rehearsal: Rehearsal) -> str:
 
 def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
     """Yield the worst metrics, each with the faults that caused it, then the rehearsed plan and the environment."""
-    tally, determinism = rehearsal.tally, rehearsal.again
+    tally, determinism, names = rehearsal.tally, rehearsal.again, name_verdicts(rehearsal.tally)
     for name, worst in tally.worst.items():
         where = (
             ", ".join(f"{fault.fault_name} at step {fault.step}" for fault in worst.case.planned_faults) or "no fault"
@@ -381,10 +283,7 @@ def _metric_lines(rehearsal: Rehearsal) -> Iterator[str]:
         f"took: {rehearsal.seconds:.0f} s, "
         f"{tally.runs / rehearsal.seconds if rehearsal.seconds else 0:.1f} runs per second"
     )
-    yield (
-        "outcomes: "
-        f"{', '.join(f'{tally.verdicts[v]} {VERDICT_NAMES[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}"
-    )
+    yield (f"outcomes: {', '.join(f'{tally.verdicts[v]} {names[v]}' for v in Verdict if tally.verdicts[v]) or 'none'}")
     if determinism.selected_runs:
         yield (
             f"repeated: {determinism.repeated_runs} of {determinism.selected_runs} selected runs, "
@@ -422,13 +321,13 @@ def describe_coverage(tally: RehearsalTally, fault_step_combinations: int) -> st
 
 
 def attributed_failure_lines(tally: RehearsalTally) -> list[str]:
-    """Format the failures that are attributed to a fault because they also occur without a procedure.
+    """Format the exempt runs, whose failures also occur without a procedure.
 
     They are reported because the cluster is still broken.
     """
     if not tally.attributed_failures:
         return []
-    lines = ["", "failures attributed to the fault, not to the procedure (see ovnswap explain exempt):"]
+    lines = ["", "exempt runs, whose damage the procedure did not cause (see ovnswap explain exempt):"]
     for failure in tally.attributed_failures:
         faults = _list_faults(failure)
         first = ", ".join(str(fault) for fault in failure.shortest_run.case.planned_faults)
@@ -453,35 +352,33 @@ def _list_faults(failure: FailureGroup, *, details: bool = True) -> str:
     return ", ".join([*parts, f"{more} more {'pair' if pairs else 'fault type'}{'s' * (more > 1)}"] if more else parts)
 
 
-def short_verdict_line(rehearsal: Rehearsal) -> str:
-    head = "verdict: interrupted:" if rehearsal.is_interrupted else "verdict:"
-    tally = rehearsal.tally
-    if rehearsal.again.differing:
-        differences = (
-            f"{len(rehearsal.again.differing)} of {rehearsal.again.repeated_runs} repeated runs gave a different result"
-        )
-        return f"{head} NOT DETERMINISTIC: {differences}, so these results are unreliable. Please report this bug"
-    head = f"{head} {rehearsal.verdict}:"
+def describe_runs(rehearsal: Rehearsal) -> str:
+    """Return the number of runs and of failures, which follows the verdict."""
+    tally, again = rehearsal.tally, rehearsal.again
+    if again.differing:
+        differences = f"{len(again.differing)} of {again.repeated_runs} repeated runs gave a different result"
+        return f"{differences}, so these results are unreliable. Please report this bug"
     if not tally.runs:
-        return f"{head} no run finished"
+        return "no run finished"
     if not tally.effective_runs:
-        return f"{head} none of the injected faults had an effect"
+        return "none of the injected faults had an effect"
     prefix = "" if tally.runs == rehearsal.total else f"{tally.runs:,} of "
     tried = f"{prefix}{describe_fault_plans(rehearsal.total, rehearsal.pairs, rehearsal.schedules)} tried"
     if rehearsal.coverage_level == FIRST_ROUND:
         tried = f"first round done ({tried})"
-    return f"{head} {tried}, {tally.failed_runs or 'none'} failed"
+    text = f"{tried}, {tally.failed_runs or 'none'} failed"
+    counts = {"exempt": tally.exempt_runs, "lost quorum": tally.passed_with_quorum_loss}
+    if harm := ", ".join(f"{count:,} {name}" for name, count in counts.items() if count):
+        text += f". Harm from the fault itself counts as a risk, not as a failure (runs: {harm})"
+    return text
 
 
-def verdict_line(rehearsal: Rehearsal) -> str:
-    tally, parts = rehearsal.tally, [short_verdict_line(rehearsal)]
-    if rehearsal.again.differing:
-        return parts[0]
-    if tally.exempt_runs:
-        parts.append(f"{tally.exempt_runs} exempt, because the fault also breaks a cluster without the procedure")
-    if tally.passed_with_quorum_loss:
-        parts.append(_describe_quorum_losses(tally))
-    return "; ".join(parts)
+def name_verdicts(tally: RehearsalTally) -> dict[Verdict, str]:
+    """Return the name of each verdict for the tables that count the runs of ``tally``."""
+    names = {verdict: verdict.label for verdict in Verdict}
+    if outcomes := {group.shortest_run.outcome for group in tally.failures if group.verdict is Verdict.STUCK}:
+        names[Verdict.STUCK] = "/".join(sorted(outcomes))
+    return names
 
 
 def fault_table(tally: RehearsalTally) -> Iterator[str]:
@@ -492,10 +389,11 @@ def fault_table(tally: RehearsalTally) -> Iterator[str]:
     outcomes, stalls = group_by_fault_type(tally)
     if any("," in name for name in tally.by_fault):
         yield "each run is counted in the rows of both its faults; use -o json for each pair"
-    widths = {verdict: len(head) + 2 for verdict, head in VERDICT_HEADINGS.items() if tally.verdicts[verdict]}
+    names = name_verdicts(tally)
+    widths = {verdict: len(head) + 2 for verdict, head in names.items() if tally.verdicts[verdict]}
     yield (
         f"{'FAULT':<16}"
-        + "".join(f"{VERDICT_HEADINGS[outcome]:>{width}}" for outcome, width in widths.items())
+        + "".join(f"{names[outcome].upper():>{width}}" for outcome, width in widths.items())
         + f"{'STALL nb/sb':>13}"
     )
     order = {name: number for number, name in enumerate(catalogue.FAULTS)}
@@ -565,7 +463,7 @@ def format_event(event: Event) -> str:
 def event_log_lines(summary: RunSummary) -> Iterator[str]:
     """Yield the run's timestamped event log, and then its outcome."""
     yield from map(format_event, condense_events(summary.story))
-    outcome = VERDICT_NAMES[summary.verdict] + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
+    outcome = summary.outcome + (f": {clean(summary.reasons[0])}" if summary.reasons else "")
     if summary.verdict is Verdict.LAID and len(summary.reasons) > 1:
         outcome += f" ({clean(summary.reasons[1])})"  # The first reason is the exemption, and the second the damage.
     if summary.is_inconclusive:

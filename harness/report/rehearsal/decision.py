@@ -1,0 +1,160 @@
+"""Derive the answers that a change board needs from a rehearsal. The terminal and the HTML report both show them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from harness.cluster.procedure_names import PlanVerb, ProcedureName
+from harness.procedures.steps import CONTROLLER, Backup, FoundCluster, RestoreBackup, SetEnv
+from harness.rehearsal.campaign import Rehearsal
+from harness.rehearsal.receipt import FIRST_ROUND, PASSED
+from harness.report.plan_changes import Change, list_changes
+from harness.report.plan_impact import IRREVERSIBLE_STEPS, count_reversible_steps
+from harness.report.rehearsal.baseline import Baseline
+from harness.report.rehearsal.brief import Remark, describe_cause, list_omissions
+from harness.report.rehearsal.lab import list_release_remarks, list_uncopied_remarks
+from harness.report.rehearsal.risks import Risk, list_risks
+from harness.report.rehearsal.text import describe_gaps, describe_runs, find_worst_failure
+from harness.runner.runner import procedure_option
+from harness.util.durations import format_minutes, format_seconds
+from harness.util.files import display_name
+from harness.util.phrases import count_noun
+from harness.util.quoting import clean
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The result of a rehearsal, in the terms of a change request.
+
+    Attributes:
+        verdict: The first words of the verdict line, which scripts match.
+        summary: The number of runs and their results.
+        cause: The cause of the worst failure, or "".
+        answers: The duration, the impact on pods, the rollback, and the scope and the limits of the test. Each is a
+            (label, text) pair.
+    """
+
+    verdict: str
+    summary: str
+    recommendation: str
+    cause: str
+    changes: tuple[Change, ...]
+    answers: tuple[tuple[str, str], ...]
+    risks: tuple[Risk, ...]
+
+
+def build_decision(rehearsal: Rehearsal, baseline: Baseline) -> Decision:
+    failure = find_worst_failure(rehearsal)
+    answers = [
+        ("takes", _describe_duration(rehearsal, baseline)),
+        ("pods", " ".join(_list_pod_impacts(rehearsal, baseline))),
+        ("rollback", " ".join(_describe_rollback(baseline))),
+        *((remark.label, remark.text) for remark in _describe_test(rehearsal)),
+    ]
+    return Decision(
+        verdict=_name_verdict(rehearsal),
+        summary=describe_runs(rehearsal),
+        recommendation=_recommend(rehearsal),
+        cause="" if failure is None else describe_cause(failure.shortest_run),
+        changes=list_changes(baseline.plan, baseline.view),
+        answers=tuple((label, clean(text)) for label, text in answers),
+        risks=list_risks(rehearsal),
+    )
+
+
+def _name_verdict(rehearsal: Rehearsal) -> str:
+    verdict = "NOT DETERMINISTIC" if rehearsal.again.differing else rehearsal.verdict
+    return f"interrupted: {verdict}" if rehearsal.is_interrupted else verdict
+
+
+def _recommend(rehearsal: Rehearsal) -> str:
+    if rehearsal.tally.failed_runs:
+        return "Do not make this change. Fix the cause, and rehearse again."
+    if rehearsal.again.differing:
+        return "Do not rely on this rehearsal."
+    if rehearsal.verdict != PASSED:
+        if rehearsal.coverage_level == FIRST_ROUND and not describe_gaps(rehearsal):
+            return "Complete the rehearsal before you approve, unless your policy accepts the first round."
+        return "Do not approve yet. The runs that were not tried can still fail."
+    if rehearsal.case.spec.uncopied_problems:
+        return "Do not approve yet. The cluster has problems that the lab did not copy."
+    if not rehearsal.options.cluster_files:
+        return "The procedure passed on an example cluster. Rehearse with your cluster file before you approve."
+    if any(_list_limits(rehearsal)):
+        return "Go ahead, if you accept the remaining risks and the limits of the test."
+    return "Go ahead, if you accept the remaining risks."
+
+
+def _describe_duration(rehearsal: Rehearsal, baseline: Baseline) -> str:
+    seconds = baseline.step_seconds
+    if len(seconds) < len(baseline.plan.steps):
+        return "Unknown, because the change did not finish even without a fault."
+    text = f"About {format_minutes(sum(seconds.values()))} in the lab"
+    if rehearsal.command_step_count:
+        text += f", plus {count_noun(rehearsal.command_step_count, 'command step')}"
+    return f"{text}. A real cluster can take longer, especially with many nodes."
+
+
+def _list_pod_impacts(rehearsal: Rehearsal, baseline: Baseline) -> Iterator[str]:
+    """Yield the sentences that describe what pods notice if no fault occurs."""
+    restarts, stall = rehearsal.switch_restarts, format_seconds(rehearsal.fault_free_stall)
+    if restarts is None:
+        yield "The effect on running pods was not measured."
+    elif restarts.without_handover:
+        yield "Running pods can lose traffic, because ovs-ovn restarts without a flow handover."
+    elif restarts.with_handover:
+        yield "Running pods keep their network, but can lose packets while their node's ovs-ovn restarts."
+    else:
+        yield "Running pods keep their network."
+    if baseline.run.ends_without_quorum or baseline.run.stalls_until_repair:
+        yield "New pods get no network until you repair the cluster."
+    elif baseline.plan.verb == PlanVerb.RECOVER:
+        yield f"New pods get no network until writes resume, which takes {stall} in the lab."
+    elif any(isinstance(step, SetEnv) and step.workload == CONTROLLER for step in baseline.plan.steps):
+        yield f"New pods wait up to {stall} for the databases, and about 10 to 20 s while {CONTROLLER} restarts."
+    else:
+        yield f"New pods wait up to {stall} for the databases."
+
+
+def _describe_rollback(baseline: Baseline) -> Iterator[str]:
+    plan = baseline.plan
+    reversible = count_reversible_steps(plan)
+    if plan.procedure in (ProcedureName.RUNBOOK, ProcedureName.SCRIPT):
+        yield "Follow the runbook's own rollback (not rehearsed)."
+    elif reversible:
+        when = "" if reversible == len(plan.steps) else f" up to step {reversible}"
+        command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
+        yield f"`{command}` restores the previous members{when} (needs quorum, not rehearsed)."
+    else:
+        yield "None. If the run is interrupted, `ovnswap resume` finishes it."
+    data_steps = (type(step) for step in plan.steps if type(step) in (FoundCluster, RestoreBackup))
+    yield from dict.fromkeys(IRREVERSIBLE_STEPS[kind] for kind in data_steps)
+    backups = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, Backup)]
+    if backups:
+        yield f"Step {backups[0]} takes a backup."
+    elif plan.verb != PlanVerb.RECOVER:  # A cluster without quorum cannot be backed up.
+        yield "The plan has no backup step."
+
+
+def _describe_test(rehearsal: Rehearsal) -> Iterator[Remark]:
+    spec, files = rehearsal.case.spec, rehearsal.options.cluster_files
+    releases, *warnings = list_release_remarks([spec.versions])
+    cluster = f"copy of {', '.join(map(display_name, files))}" if files else "example cluster"
+    lab = f"simulated {cluster}" if rehearsal.backend == "sim" else f"{cluster} with real database servers"
+    faults = "two faults" if rehearsal.pairs else "one fault"
+    yield Remark("tested", f"{releases.text}; {lab}; {faults} per run, no pod traffic")
+    if gaps := describe_gaps(rehearsal):
+        yield Remark("sample", gaps)
+    yield from _list_limits(rehearsal)
+    yield from warnings
+    yield from list_uncopied_remarks(spec)
+
+
+def _list_limits(rehearsal: Rehearsal) -> Iterator[Remark]:
+    if rehearsal.is_cut_short and not rehearsal.is_interrupted:
+        yield Remark("limits", rehearsal.stopped)
+    stubs = [stub.partition("=")[0] for stub in rehearsal.options.stubs]
+    yield from list_omissions(stubs, rehearsal.command_step_count, sorted(rehearsal.tally.skipped_steps))
+    if rehearsal.case.request.accept_stall:
+        yield Remark("limits", "--accept-stall waives quorum loss and write stalls")

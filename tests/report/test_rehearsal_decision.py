@@ -1,0 +1,136 @@
+"""The decision of a rehearsal answers a change board's questions, in the terminal and at the top of the page."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from harness.cluster import Database
+from harness.invariants.liveness import WriteOutage
+from harness.procedures.request import PlanRequest
+from harness.rehearsal.campaign import ReplayArguments
+from harness.rehearsal.single_run import RunSummary, Verdict
+from harness.rehearsal.statistics import Stall
+from harness.report.page import render
+from harness.report.plan_changes import Change, change_lines, list_changes
+from harness.report.rehearsal.decision import Decision, build_decision
+from tests.support.cli import OLD_NODE, ovnswap
+from tests.support.html_page import Reader
+from tests.support.messages import build_reasons, labeled, mentions
+from tests.support.rehearsal_page import (
+    CASE,
+    FAULT_FREE,
+    RUNS,
+    build_baseline,
+    build_page,
+    build_rehearsal,
+    faulty_run,
+    format_rehearsal,
+)
+
+CRASH = faulty_run("3:before:crash@ams-1")
+
+
+def decide(runs: tuple[RunSummary, ...] = RUNS, **changes: Any) -> Decision:
+    return build_decision(build_rehearsal(runs, **changes), build_baseline())
+
+
+def exempt_run(fault: str, *reasons: str) -> RunSummary:
+    return faulty_run(fault, verdict=Verdict.LAID, problems=build_reasons("also idle", *reasons))
+
+
+def test_terminal_and_top_of_page_show_same_decision_without_fault_names() -> None:
+    decision, text = decide(), format_rehearsal(build_rehearsal())
+    top = Reader(render(build_page()).partition("<body>")[2].partition("Evidence</h2>")[0]).text
+    phrases = [decision.recommendation, decision.summary, *(part for risk in decision.risks for part in risk)]
+    for output in (text, top):
+        assert mentions(output, *phrases, "ovnswap abort --rollback", "10.7.0.3", "v1.14.5")
+        assert not any(name in output for name in ("bridge", "wipe", "foreign-pause", "--at"))
+    assert max(map(len, text.splitlines())) <= 80
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"stopped": "--runs 4", "total": 900},
+        {"stopped": "--depth standard", "total": 900, "cells": 1},
+        {"fault_names": ("crash",)},
+        {"options": ReplayArguments("remove ams-3")},
+        {"runs": ()},
+        {"runs": (replace(CRASH, verdict=Verdict.UNSAFE, problems=build_reasons("P2: rows lost")),)},
+    ],
+)
+def test_only_complete_pass_on_own_cluster_is_recommended(changes: dict[str, Any]) -> None:
+    assert decide().recommendation.startswith("Go ahead")
+    assert "Go ahead" not in decide(**changes).recommendation
+
+
+def test_summary_explains_harm_only_if_runs_had_any() -> None:
+    assert mentions(decide().summary, "none failed", "risk", "1 exempt", "1 lost quorum")
+    assert decide((CRASH,)).summary.endswith("none failed")
+    assert not decide((CRASH,), exposure=None).risks
+
+
+def test_risks_list_worst_damage_first_and_say_what_prevents_it() -> None:
+    paused = exempt_run("6:before:foreign-pause", "L1: the rollout is paused")
+    wiped = exempt_run("2:before:wipe@ams-2", "L1: no leader", "S15: nb has 2 cluster ids")
+    first, second = decide((paused, paused, wiped), exposure=None).risks
+    assert mentions(" ".join(first), "deleted", "Split brain", "without the change")
+    assert "freeze" in second.outlook
+    assert "without the change" not in second.outlook
+
+
+@pytest.mark.parametrize(
+    ("ending", "outlook"),
+    [({}, "Heals"), ({"stalls_until_repair": True}, "repair"), ({"stalls_until_rerun": True}, "rerun")],
+)
+def test_stall_risk_says_how_it_ends(ending: dict[str, bool], outlook: str) -> None:
+    run = faulty_run("9:during:node-loss@ams-1", stalls=(3.0, 71.0), **ending)
+    (risk,) = decide((run,), exposure=None, idle_stall=Stall(12.0, CASE)).risks
+    assert mentions(risk.outlook, outlook, "12 s")
+    assert ("Heals" in risk.outlook) == (not ending)
+
+
+def test_risks_include_longest_quorum_loss() -> None:
+    runs = (replace(CRASH, without=4.0), faulty_run("9:before:bridge@ams-1", without=17.0))
+    (risk,) = decide(runs, exposure=None).risks
+    assert mentions(" ".join(risk), "link", "Quorum loss", "17 s")
+
+
+def test_finished_run_with_long_stall_is_not_called_stuck() -> None:
+    stall = WriteOutage(Database.NB, 5.0, 44.0, 10.0, None).violation
+    run = replace(FAULT_FREE, verdict=Verdict.STUCK, problems=(stall,), stalls=(44.0, 1.0))
+    text = format_rehearsal(build_rehearsal((run,)), details=True)
+    assert "stuck" not in text.lower()
+    (risk,) = labeled(text, "risk")
+    assert mentions(risk, "no fault", "44 s")
+
+
+def test_changes_name_only_nodes_that_leave_or_join() -> None:
+    spec = replace(CASE.spec, nodes=(*CASE.spec.nodes, ("ams-4", "10.7.0.4")), spares=1)
+    baseline = build_baseline(replace(CASE, request=PlanRequest("guarded", "add", "ams-4"), spec=spec))
+    assert list_changes(baseline.plan, baseline.view) == (
+        ("members", "3", "4, with ams-4"),
+        ("NODE_IPS", "10.7.0.1, 10.7.0.2, 10.7.0.3", "10.7.0.1, 10.7.0.2, 10.7.0.3, 10.7.0.4"),
+        ("labels", "3 nodes", "4 nodes, with ams-4"),
+        ("replicas", "3", "4"),
+    )
+
+
+def test_change_table_keeps_long_names_whole() -> None:
+    old, new = (f"ip-10-200-100-{number}.ap-southeast-2.compute.internal" for number in (17, 18))
+    lines = change_lines([Change("members", f"3, with {old}", f"3, with {new}")])
+    assert max(map(len, lines)) <= 80
+    assert mentions("\n".join(lines), old, new)
+
+
+@pytest.mark.slow
+def test_plan_and_rehearsal_print_same_table() -> None:
+    planned = ovnswap("plan", "remove", OLD_NODE, "--backend", "sim").stdout
+    rehearsed = ovnswap("rehearse", "remove", OLD_NODE, "--runs", "1", "--jobs", "1").stdout
+    table = rehearsed.partition("\n\n")[0]
+    assert mentions(table, "NODE_IPS", OLD_NODE)
+    assert table in planned
+    assert mentions(labeled(rehearsed, "takes")[0], "minutes")
