@@ -54,10 +54,8 @@ class MemberChange:
     def __init__(
         self, view: ClusterView, *, old: str | None = None, new: str | None = None, options: PlanOptions | None = None
     ) -> None:
-        for name, node in (("old", old), ("new", new)):
-            if not isinstance(node, str | None):
-                seen = f"MemberChange: invalid {name}: expected a node name, got {type(node).__name__}"
-                raise InvalidStepArgument(seen, "pass the name that your function receives")
+        _check_node_name("old", old)
+        _check_node_name("new", new)
         options = options or PlanOptions()
         if old is not None and new is not None:
             self._guarded = guarded.replace(view, old, new, options)
@@ -153,6 +151,12 @@ class MemberChange:
             early, due = next(pair for pair in zip(phases, expected, strict=True) if pair[0] is not pair[1])
             seen = f"the block {early} cannot precede {due}"
         raise InvalidStepArgument(seen, f"use each block once, in this order: {', '.join(map(str, expected))}")
+
+
+def _check_node_name(argument: str, node: object) -> None:
+    if not isinstance(node, str | None):
+        seen = f"MemberChange: invalid {argument}: expected a node name, got {type(node).__name__}"
+        raise InvalidStepArgument(seen, "pass the name that your function receives")
 
 
 def _check_added_steps(plan: Plan, view: ClusterView, added: dict[int, Phase | None]) -> None:

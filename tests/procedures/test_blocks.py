@@ -156,6 +156,8 @@ def test_change_rejects_missing_node_and_block_of_other_change():
 
     with pytest.raises(ValueError, match="no node to change"):
         MemberChange(view)
+    with pytest.raises(ValueError, match="expected a node name, got Node"):
+        MemberChange(view, old=view.node(C))
     with pytest.raises(ValueError, match="has no new="):
         removal.plan(*(getattr(removal, name)() for name in ORDER))
     with pytest.raises(ValueError, match="another MemberChange"):
@@ -177,8 +179,8 @@ def test_command_reports_misuse_with_its_location(tmp_path, monkeypatch):
 def test_documented_procedure_passes_quick_gate(verb, tmp_path, monkeypatch):
     # The guide derives the other two verbs by omitting a node and its block.
     omitted = {
-        "remove": (r"new=new, |, new\b|change\.join_member\(\),"),
-        "add": (r"old=old, |\bold, |change\.remove_member\(\),"),
+        "remove": r", new=new|, new\b|change\.join_member\(\),",
+        "add": r"old=old, |\bold, |change\.remove_member\(\),",
         "replace": "^$",
     }
     code = re.sub(omitted[verb], "", DOCUMENTED).replace("def replace", f"def {verb}")
