@@ -475,7 +475,7 @@ def _check_baseline(case: Case) -> None:
     summary = single_run.run(case)
     if summary.verdict is not Verdict.DONE:
         seen = f"{case.request.procedure} failed without any injected fault, so no faults were tried"
-        raise BaselineFailed(seen, why=f"{summary.verdict.value}: {summary.reasons[0]}", todo="fix the procedure")
+        raise BaselineFailed(seen, why=f"{summary.outcome}: {summary.reasons[0]}", todo="fix the procedure")
 
 
 def check_targets(saved_plan: Plan, view: ClusterView) -> None:

@@ -1,12 +1,14 @@
 """Tests of the gate's verdicts on scripts: known hazards, a stated limit on stalls, and a stop after a fault."""
 
 import json
+import re
 import shlex
 from dataclasses import replace
 
 import pytest
 
 from ci.pinned import V1_13_OVS_3_1
+from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.cluster.spec import ClusterSpec
 from harness.errors import ExitCode
 from harness.gate.engine import run_gate
@@ -96,6 +98,17 @@ def test_stated_limit_decides_about_stall_below_default_limit(limit, expected):
         assert "delete pod" in RESTART.splitlines()[run["line"] - 1]
         assert run["explanation"]["fix"]
     assert [replay(run) for run in result["stories"][:1]] == [ExitCode.FAILED] * (expected is ExitCode.FAILED)
+
+
+def test_script_that_finishes_after_long_stall_is_stuck_only_in_json(tmp_path):
+    (tmp_path / "restart.sh").write_text(RESTART)
+    options = (*PINNED, "--max-stall", "1", "--members", "3", "--report", "report", "-v")
+    result = ovnswap("gate", "restart.sh", *options, "--", "kube-ovn-control-plane")
+    assert result.exit_code == ExitCode.FAILED
+    pages = [path.read_text() for path in (tmp_path / "report").rglob("*.html")]
+    assert all(STALL_OUTCOME in text for text in (result.stdout, "".join(pages)))
+    assert not re.search(r"(?<![.\"-])\bstuck\b", result.output + "".join(pages))
+    assert any('"verdict": "stuck"' in path.read_text() for path in (tmp_path / "report").rglob("*.json"))
 
 
 def test_stated_limit_applies_to_plan_and_its_replay():
