@@ -51,7 +51,7 @@ def _describe_standing(standing: Standing, other: Standing, names: dict[str, str
         return "unknown (no server responds)"
     count = str(len(standing.members))
     if down := len(standing.members) - len(standing.live.intersection(standing.members)):
-        count += f" ({down} down)"
+        count += f" ({down} unavailable)"
     # If the other side is unknown, no member is known to leave or join.
     different = [host for host in standing.members if other.members and host not in other.members]
     return _add_names(count, [names.get(host, host) for host in different])

@@ -20,7 +20,7 @@ def test_rehearse_warns_about_unexamined_releases_and_passes(options):
     result = ovnswap("rehearse", "remove", OLD_NODE, *UNEXAMINED, *options)
     assert result.exit_code == 0
     assert "tested: Kube-OVN v1.20.1; Kubernetes 1.60\n" in result.output
-    assert re.search(r"(?m)^warning: .*Kube-OVN v1.20.1 and Kubernetes 1.60", result.output)
+    assert re.search(r"(?m)^warning: .*Kube-OVN v1.20.1 and Kubernetes 1.60", result.output.replace("\n  ", " "))
 
 
 def test_rehearse_names_examined_releases_without_warning():

@@ -133,7 +133,7 @@ def _describe_rollback(baseline: Baseline) -> Iterator[str]:
     backups = [number for number, step in enumerate(plan.steps, 1) if isinstance(step, Backup)]
     if backups:
         yield f"Step {backups[0]} takes a backup."
-    elif plan.verb != PlanVerb.RECOVER:  # A cluster without quorum cannot be backed up.
+    else:
         yield "The plan has no backup step."
 
 
@@ -143,7 +143,8 @@ def _describe_test(rehearsal: Rehearsal) -> Iterator[Remark]:
     cluster = f"copy of {', '.join(map(display_name, files))}" if files else "example cluster"
     lab = f"simulated {cluster}" if rehearsal.backend == "sim" else f"{cluster} with real database servers"
     faults = "two faults" if rehearsal.pairs else "one fault"
-    yield Remark("tested", f"{releases.text}; {lab}; {faults} per run, no pod traffic")
+    yield releases
+    yield Remark("lab", f"{lab}, {faults} per run, no pod traffic")
     if gaps := describe_gaps(rehearsal):
         yield Remark("sample", gaps)
     yield from _list_limits(rehearsal)

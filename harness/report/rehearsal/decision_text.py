@@ -41,10 +41,10 @@ def decision_lines(decision: Decision) -> Iterator[str]:
         yield from wrap_text(f"{risk.cost} {risk.outlook}", f"{_INDENT}-> ")
     if decision.risks:
         yield ""
+    yield from _format_answer("advice", decision.recommendation)
     yield from _format_answer("verdict", f"{decision.verdict}: {decision.summary}")
     if decision.cause:
         yield from _format_answer("cause", decision.cause)
-    yield from _format_answer("advice", decision.recommendation)
 
 
 def _format_answer(label: str, text: str) -> list[str]:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.runs.recording import STALL_OUTCOME
 from harness.invariants import rate_damage
 from harness.invariants.base import Damage
 from harness.rehearsal.campaign import Rehearsal
@@ -14,7 +15,7 @@ from harness.rehearsal.faults import catalogue
 from harness.rehearsal.faults.catalogue import Interference
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import ExemptDamage, Stall
-from harness.rehearsal.verdict import STALL_OUTCOME, Verdict
+from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.stalls import format_stall
 from harness.report.rehearsal.text import find_worst_failure
 from harness.util.durations import format_seconds
