@@ -98,6 +98,11 @@ def stale_members_at(view: ClusterView, database: Database, host: str) -> tuple[
     return here, [entry for entry in here if _identify_entry(entry) not in alive]
 
 
+def list_cluster_ids(view: ClusterView) -> tuple[str, ...]:
+    """Return the Raft cluster IDs of nb and sb. An unknown ID is ""."""
+    return tuple(view.cluster_id(database) or "" for database in DATABASES)
+
+
 def all_member_hosts(view: ClusterView) -> frozenset[str]:
     """Return the hosts that have a member of nb or sb."""
     return frozenset(host for database in DATABASES for host in member_hosts(view, database))

@@ -123,6 +123,12 @@ class RunRecord:
     """The entries of ``gone`` whose nodes were Ready when the run started, so that only their files were given up."""
     is_named_by_address: bool = _stored("is_named_by_address", default=False)
     """Whether ``node`` is the name of a Node object although it equals ``node_address``."""
+    checkpoint: str = _stored("checkpoint", default="")
+    """How far the run has got in the reviewed plan of a user's procedure, as JSON. It contains no steps."""
+    first_run_id: str = _stored("first_run_id", default="")
+    """The run that started the change, if this run resumes it."""
+    cluster_ids: tuple[str, ...] = _stored("cluster_ids", default=())
+    """The Raft cluster IDs of nb and sb before the change."""
     unknown_fields: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The keys that another operator's newer ovnswap has stored. They must survive when this one rewrites the Lease."""
 
@@ -186,7 +192,16 @@ class RunRecord:
 
 _FIELD_NAMES = {item.metadata[_KEY]: item.name for item in fields(RunRecord) if item.metadata}
 """The Python name of each field, by its stored key."""
-_LIST_KEYS = ("members", "backups", "gone", "unconfirmed", "installed", "pending_steps", "gone_but_ready")
+_LIST_KEYS = (
+    "members",
+    "backups",
+    "gone",
+    "unconfirmed",
+    "installed",
+    "pending_steps",
+    "gone_but_ready",
+    "cluster_ids",
+)
 _PREPARATION_STEP = re.compile(r"[1-4]/\d+ (check nb and sb|back up|check that the copy|clear the files) ")
 """Matches the first steps of a guarded plan, which change no member, as ``plan.sh`` stores them."""
 _PROGRESS_KEYS = (
@@ -302,10 +317,38 @@ def upsert_record(records: Iterable[RunRecord], new: RunRecord) -> tuple[RunReco
             new = _inherit_effect(new, record)
         elif record.is_open and _takes_over(new, record):
             new = _inherit_effect(new, record)
-            kept.append(replace(record, state=CONTINUED, pending_steps=()))
+            kept.append(replace(record, state=CONTINUED, pending_steps=(), checkpoint=""))
         else:
             kept.append(record)
     return (*kept, new)
+
+
+def link_to_change(record: RunRecord, earlier: RunRecord | None) -> RunRecord:
+    """Return ``record`` as a part of the same change as the unfinished run ``earlier``, if it resumes that run."""
+    if earlier is None or earlier.description != record.description:
+        return record
+    return replace(record, first_run_id=earlier.first_run_id or earlier.run_id, cluster_ids=earlier.cluster_ids)
+
+
+def group_changes(records: Iterable[RunRecord]) -> list[list[RunRecord]]:
+    """Return the runs of each change: the run that started it, and those that resumed it."""
+    changes: list[list[RunRecord]] = []
+    for record in records:
+        change = next((runs for runs in reversed(changes) if _is_resumed_by(runs[-1], record)), None)
+        if change is None:
+            changes.append([record])
+        else:
+            change.append(record)
+    return changes
+
+
+def _is_resumed_by(earlier: RunRecord, record: RunRecord) -> bool:
+    if earlier.description != record.description:
+        return False
+    if record.first_run_id:
+        return record.first_run_id == (earlier.first_run_id or earlier.run_id)
+    # plan.sh and older releases do not record the first run.
+    return earlier.state == CONTINUED and not record.cluster_ids
 
 
 def _takes_over(new: RunRecord, record: RunRecord) -> bool:

@@ -17,7 +17,7 @@ from harness.cluster import CENTRAL, ClusterView, preflight
 from harness.cluster.database_copy import FileInspector, with_backups
 from harness.cluster.preflight import OK, REFUSED, Check
 from harness.cluster.procedure_names import PlanVerb
-from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, STOPPED, RunRecord, unfinished
+from harness.cluster.run_record import DONE, KICKED, NO_EFFECT, STARTED, STOPPED, RunRecord, link_to_change, unfinished
 from harness.errors import BadInput, Interrupted, OvnswapError, Refused, StepFailed, StoppedSafe
 from harness.executor import LabExecutor, Reply
 from harness.operations import connection
@@ -119,7 +119,7 @@ class LockedCluster:
         """Return whether the cluster records an unfinished run of the same change with the same procedure."""
         if (record := unfinished(self.lock.runs)) is None:
             return False
-        return (record.procedure, record.description) == (request.procedure, request.description)
+        return record.description == request.description and request.procedure in (record.procedure, record.steps_from)
 
     def pause_delayed_rollout(self) -> None:
         """Pause a rollout that a killed run has left delayed by ``minReadySeconds``.
@@ -180,8 +180,9 @@ class LockedCluster:
         record = replace(
             create_run_record(settings, plan, view), back=back, effect=_select_initial_effect(has_started=has_started)
         )
+        record = link_to_change(record, unfinished(self.lock.runs))
         record = add_initial_progress(record, plan, view, is_resumed=request.is_resumed)
-        own_steps = StepRecorder(record, plan, view, request.pending, self._save_pending_steps)
+        own_steps = StepRecorder(record, plan, view, request.pending, self._save_pending_steps, lambda: control.view)
         record = own_steps.update(record)
         self._describe_run_in_journal(record, plan)
         earlier_runs = self.lock.runs
@@ -255,7 +256,8 @@ class LockedCluster:
 
     def _save_pending_steps(self, record: RunRecord) -> None:
         """Store the pending steps. If the Lease is not updated, a resumed run only repeats a step."""
-        self._journal.record("progress", progress={"pending_steps": record.pending_steps})
+        progress = {"pending_steps": record.pending_steps, "checkpoint": record.checkpoint, "backups": record.backups}
+        self._journal.record("progress", progress=progress)
         self.lock.save_record(record)
 
     def _save_effect(self, effect: str) -> None:
@@ -302,7 +304,7 @@ class LockedCluster:
             check_own_node(plan, find_own_node(in_cluster=self.executor.api.connection.context == IN_CLUSTER))
             if self._settings.rehearsal is not None:
                 require_rehearsal(plan, self._settings.rehearsal, read=callbacks.read_receipt)
-            check_release(plan, view)
+            check_release(plan.reviewed or plan, view)
             has_consent = self._has_consent(request)
             allow_commands(self.executor, plan, notify, has_consent=has_consent, has_started=has_started)
             # Test in advance that exec and helper pods work. Skip this when continuing an earlier run, because a
@@ -316,6 +318,9 @@ class LockedCluster:
             control = RunControl(plan, self._settings.conditions, notify, callbacks.confirm_step)
             # The remaining steps fix the drift that an interrupted run left, so do not warn about it.
             shown = [check for check in plan.checks if not timeout or check.id != "DRIFT"]
+            if plan.reviewed is not None:
+                steps = f"{len(plan.steps)} of its {len(plan.reviewed.steps)} steps remain"
+                notify(f"continuing the reviewed plan (digest {plan.digest}): {steps}")
             is_confirmed = callbacks.confirm(Proposal(replace(plan, checks=tuple(shown)), self.executor, until))
             # A plan that failed its preflight checks is still passed to the runner, which rejects it with the reasons.
             if not is_confirmed and not plan.refusals:
@@ -484,6 +489,7 @@ def _final_record(record: RunRecord, outcome: RunOutcome) -> RunRecord:
         state=(DONE if done else STOPPED) if record.is_open else record.state,
         ended=outcome.ended,
         pending_steps=() if done else record.pending_steps,
+        checkpoint="" if done else record.checkpoint,
         step=f"{last.number}/{len(outcome.plan.steps)} {last.title}" if last is not None else "",
         safe=done or isinstance(outcome.error, StoppedSafe | StepsNotRun) or between_changes,
         stop_reason="" if outcome.error is None else outcome.error.seen,

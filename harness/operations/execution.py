@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from harness.cluster import ClusterView
 from harness.cluster.client_history import Client
+from harness.cluster.health import list_cluster_ids
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS
 from harness.cluster.run_record import RunRecord, current_user, utc_now
 from harness.errors import BadInput, Interrupted, OvnswapError
@@ -224,5 +225,6 @@ def create_run_record(settings: RunSettings, plan: Plan, view: ClusterView) -> R
         host=socket.gethostname(),
         journal=str(settings.journal_path.absolute()),
         members=tuple(node.name for node in view.nodes if node.address in view.node_ips),
+        cluster_ids=list_cluster_ids(view),
         began=utc_now(),
     )

@@ -40,7 +40,7 @@ BUILT_IN = ("guarded", "documented")
 """The names of the built-in procedures."""
 PYTHON_REFERENCE = re.compile(r"(?!(?:guarded|documented):)[^\W\d]\w*(?:\.\w+)*:[^\W\d]\w*")
 """The name of a user's Python procedure: ``package.module:function``."""
-HANDOVER = "HANDOVER"
+TAKEOVER = "HANDOVER"
 """The ID of the warning that the guarded procedure finishes a user's procedure. Its evidence lists skipped steps."""
 _RUN_AS_WRITTEN = (
     *(ProcedureName.DOCUMENTED, ProcedureName.CARELESS, ProcedureName.RUNBOOK, ProcedureName.SCRIPT),
@@ -53,6 +53,11 @@ TIMINGS_KEY = "installerNotes"
 def is_run_as_written(procedure: str) -> bool:
     """Return whether the steps stand for an operator's commands, to which the runner must add no safeguards."""
     return procedure in _RUN_AS_WRITTEN
+
+
+def is_in_digest(step: Step) -> bool:
+    """Return whether a plan's digest covers ``step``. The labs that rehearse a plan do not run kube-ovn-monitor."""
+    return not isinstance(step, MoveMonitor | ScaleMonitor)
 
 
 def is_python_procedure(procedure: str) -> bool:
@@ -146,6 +151,10 @@ class Plan:
     """The part of ``notes`` that the operator must act on before or after the run."""
     follow_up: str = field(default="", kw_only=True, compare=False, repr=False)
     """A command that one of the ``notes`` asks the operator to run after a saved plan, or "". It is not stored."""
+    reviewed: Plan | None = field(default=None, kw_only=True, compare=False, repr=False)
+    """For a resumed run, the whole plan of which ``steps`` are the rest. It is not stored."""
+    taken_over_from: str = field(default="", kw_only=True, compare=False, repr=False)
+    """The user's procedure whose run this guarded plan finishes, or "". It is not stored."""
 
     def __post_init__(self) -> None:
         _check_target("old", self.old, "find_old_node")
@@ -160,9 +169,14 @@ class Plan:
         return tuple(sorted(refused, key=lambda check: check.id != "LAST-COPY"))
 
     @property
-    def handover(self) -> Check | None:
+    def takeover(self) -> Check | None:
         """The warning that the guarded procedure has taken over from a user's procedure, or None."""
-        return next((check for check in self.checks if check.id == HANDOVER), None)
+        return next((check for check in self.checks if check.id == TAKEOVER), None)
+
+    @property
+    def author(self) -> str:
+        """The procedure that supplies the plan's own steps, which ``resume`` and ``abort`` need."""
+        return self.taken_over_from or self.procedure
 
     @property
     def defers_ovs_restart(self) -> bool:
@@ -180,9 +194,12 @@ class Plan:
     def digest(self) -> str:
         """A hash of the procedure's name, the operation (such as ``remove``) and the steps.
 
-        Steps for kube-ovn-monitor are excluded, because the labs in which plans are rehearsed do not run it.
+        The rest of a reviewed plan keeps the digest of the whole plan.
         """
-        steps = [identify_step(step) for step in self.steps if not isinstance(step, MoveMonitor | ScaleMonitor)]
+        return (self.reviewed or self)._hash_steps()
+
+    def _hash_steps(self) -> str:
+        steps = [identify_step(step) for step in self.steps if is_in_digest(step)]
         text = json.dumps([self.procedure, self.verb, steps], sort_keys=True)
         return hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
 
@@ -255,7 +272,7 @@ class Plan:
             "verb": self.verb,
             "old": self.old.as_dict() if self.old is not None else None,
             "new": self.new.as_dict() if self.new is not None else None,
-            "digest": self.digest,
+            "digest": self._hash_steps(),
             "order": self.order,
             "notes": list(self.notes),
             **serialize_tasks(self.tasks),

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, fields, replace
 from functools import cache
 from typing import Any
 
-from harness.cluster import CENTRAL, ClusterView, Database
+from harness.cluster import CENTRAL, ClusterView, Database, NodeFiles
 from harness.cluster.backups.restore_records import find_unfinished_restore, has_changed_cluster
 from harness.cluster.client_lists import DEFER_OPTION
 from harness.cluster.database_copy import FileInspector, inspect_nodes
@@ -16,10 +16,11 @@ from harness.cluster.procedure_names import PlanVerb, ProcedureName
 from harness.cluster.run_record import RunRecord
 from harness.errors import BadInput, NothingToDo, Refused
 from harness.procedures import careless, documented
-from harness.procedures.custom.handover import drop_finished_steps, hand_over, plan_final_steps
+from harness.procedures.custom.continuation import CannotContinue, continue_reviewed_plan, label_replacement
 from harness.procedures.custom.own_steps import PendingSteps
 from harness.procedures.custom.preflight import generate_plan, recheck_stored_plan
 from harness.procedures.custom.python_procedure import ProcedureNotNamed, PythonProcedure
+from harness.procedures.custom.takeover import drop_finished_steps, plan_final_steps, take_over
 from harness.procedures.membership import (
     PlanOptions,
     plan_addition,
@@ -94,7 +95,8 @@ class PlanRequest:
     @property
     def resumes_stored_plan(self) -> bool:
         """Whether the pending steps must be taken from a saved plan, because the procedure's code is not available."""
-        return bool(self.pending and self.pending.steps and self.function is None and (self.given or self.saved))
+        has_steps_left = self.pending is not None and bool(self.pending.steps or self.pending.checkpoint)
+        return has_steps_left and self.function is None and bool(self.given or self.saved)
 
     @property
     def accepts_outage(self) -> bool:
@@ -219,7 +221,7 @@ _RECORDED_FIELDS = tuple(
 
 def record_fields_for_plan(plan: Plan) -> dict[str, Any]:
     """Return the fields of a :class:`RunRecord` that describe the request for ``plan`` and its nodes' addresses."""
-    request = PlanRequest.from_plan(plan)
+    request = PlanRequest.from_plan(plan.reviewed or plan)
     targets = [target for target in (plan.old, plan.new) if target is not None]
     addresses = {target.node: target.address for target in targets}
     return request.to_record_fields() | {
@@ -269,25 +271,33 @@ def _plan_remaining_steps(
     def build_guarded_plan(current: ClusterView) -> Plan:
         return replace(build_reference_plan(request, current, read_files), procedure=request.procedure)
 
-    def build_own_plan(current: ClusterView) -> Plan:
+    def build_own_plan(current: ClusterView, inspect: FileInspector = read_files) -> Plan:
         if request.function is None:
             stored = request.given or request.saved
             assert stored is not None
             return replace(stored, checks=find_permanent_refusals(stored))
         node = request.node_address if _has_lost_old_node(request, view) else request.node
         nodes = (node, request.spare) if request.verb == PlanVerb.REPLACE else (node,)
-        return request.function.call(request.verb, current, nodes, _build_guarded_options(request, view, read_files))
+        return request.function.call(request.verb, current, nodes, _build_guarded_options(request, current, inspect))
 
+    def rebuild_reviewed_plan(initial: ClusterView) -> Plan:
+        # The files that the new node has now belong to the member that this change has started.
+        return build_own_plan(initial, lambda node: NodeFiles(node, ()))
+
+    try:
+        return continue_reviewed_plan(view, pending, build_guarded_plan, rebuild_reviewed_plan)
+    except CannotContinue as obstacle:
+        reason = obstacle.reason
     try:
         if request.function is not None:
             plan = build_plan(replace(request, pending=None), view, read_files)
         else:
-            plan = hand_over(build_guarded_plan(view), lambda: build_own_plan(view), view, "a saved plan cannot adapt")
+            plan = take_over(build_guarded_plan(view), lambda: build_own_plan(view), view, "a saved plan cannot adapt")
     except NothingToDo:
         if (final := plan_final_steps(view, pending, build_guarded_plan, build_own_plan, read_files)) is None:
             raise
-        return final
-    return drop_finished_steps(plan, view, pending)
+        return label_replacement(final, reason)
+    return label_replacement(drop_finished_steps(plan, view, pending), reason)
 
 
 def _require_no_restore_outage(request: PlanRequest, view: ClusterView) -> None:

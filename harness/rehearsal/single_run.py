@@ -153,7 +153,7 @@ class RunSummary:
     unobserved: float = 0.0
     """The time during which the quorum of a real cluster was unknown. ``at_zero`` and ``without`` do not include it."""
     skipped_steps: tuple[str, ...] | None = None
-    """The procedure's own steps that a handover to the guarded procedure skipped, or None if there was no handover."""
+    """The procedure's own steps that a takeover to the guarded procedure skipped, or None if there was no takeover."""
     switch_restarts: SwitchRestarts | None = None
     """The restarts of the ovs-ovn pods, or None if they were not measured."""
     leftovers: tuple[Violation, ...] = ()
@@ -375,9 +375,9 @@ class RehearsalRun:
             self._record_outcome("done" if isinstance(error, NothingToDo) else "stopped", str(error))
             return
         session = ObservedExecutor(self._injector, self._oracle.observer)
-        if (handover := plan.handover) is not None and not plan.refusals:
-            self._add_skipped_steps(handover.evidence, f"{handover.seen} ({handover.why})")
-        if is_python_procedure(plan.procedure) and not plan.refusals:
+        if (takeover := plan.takeover) is not None and not plan.refusals:
+            self._add_skipped_steps(takeover.evidence, f"{takeover.seen} ({takeover.why})")
+        if is_python_procedure(plan.author) and not plan.refusals:
             self._tracker = StepTracker(plan, self._lab.view(), self._pending)
         self._waiver.start_attempt(plan.steps)
         attempt = session.attempt(plan, watch=self._watch, pace=Pace(self._case.pace))
@@ -390,8 +390,8 @@ class RehearsalRun:
         self._timeline.log_event(self._lab.now(), event)
 
     def _watch(self, progress: Progress) -> None:
-        if self._tracker is not None and progress.kind in ("done", "skipped"):
-            self._tracker.finish(progress.number)
+        if self._tracker is not None:
+            self._tracker.record_event(progress.kind, progress.number, self._oracle.observer.last)
         self._waiver.watch(progress)
         self._injector.watch(progress)
 

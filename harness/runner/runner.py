@@ -258,8 +258,8 @@ class Runner:
             first = refusals[0]
             raise Refused(f"{first.id}: {first.seen}{more}", why=first.why, todo=first.one_line_fix)
         started = self._executor.now()
-        handover = {"handover": check.as_dict()} if (check := self._plan.handover) is not None else {}
-        self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **handover)
+        takeover = {"handover": check.as_dict()} if (check := self._plan.takeover) is not None else {}
+        self._write_journal("run", digest=self._plan.digest, steps=len(self._plan.steps), at=started, **takeover)
         try:
             for number, step in enumerate(self._plan.steps, start=1):
                 self._run_step(number, step)
@@ -597,10 +597,8 @@ class Runner:
             return ""
         plan = self._plan
         is_reversible = (plan.old or plan.new) is not None and can_roll_back(plan.verb, plan.target)
-        rollback = (
-            f"; to roll back: ovnswap abort --rollback{procedure_option(plan.procedure)}" if is_reversible else ""
-        )
-        return f"to resume: ovnswap resume{procedure_option(plan.procedure)}{rollback}"
+        rollback = f"; to roll back: ovnswap abort --rollback{procedure_option(plan.author)}" if is_reversible else ""
+        return f"to resume: ovnswap resume{procedure_option(plan.author)}{rollback}"
 
     def _finish(
         self, number: int, step: Step, outcome: str, started: float, text: str, *, reply: Reply | None = None

@@ -13,8 +13,9 @@ from harness.cluster.faults import CLEARING_FAULTS, FAULT_PROPERTIES, Fault, Fau
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS
 from harness.errors import NothingToDo, WaitTimeout
 from harness.executor import LabExecutor
-from harness.procedures.custom.handover import drop_finished_steps, plan_final_steps
+from harness.procedures.custom.continuation import CannotContinue, continue_reviewed_plan
 from harness.procedures.custom.own_steps import StepTracker
+from harness.procedures.custom.takeover import drop_finished_steps, plan_final_steps
 from harness.procedures.plan import Plan
 from harness.procedures.request import PlanRequest, build_reference_plan
 from harness.runner import Progress
@@ -84,8 +85,7 @@ class FaultyRun:
 
     def _watch(self, session: ScenarioExecutor, progress: Progress) -> None:
         session.note_progress(progress)
-        if progress.kind in ("done", "skipped"):
-            self._tracker.finish(progress.number)
+        self._tracker.record_event(progress.kind, progress.number, session.observer.last)
         if self._last_fault_at is None and progress.number == self._from_step:
             self._schedule_faults(session)
 
@@ -105,6 +105,8 @@ class FaultyRun:
         def build_guarded_plan(current: ClusterView) -> Plan:
             return build_reference_plan(PlanRequest.from_plan(self.plan), current, files)
 
+        with suppress(CannotContinue):
+            return continue_reviewed_plan(view, pending, build_guarded_plan, self._create_plan)
         try:
             if pending.steps:
                 build_guarded_plan(view)  # A plain list of steps does not notice that the members are final.

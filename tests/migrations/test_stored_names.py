@@ -141,6 +141,9 @@ RUN_RECORD = {
     "effect": "kicked",
     "gone_but_ready": ["d"],
     "is_named_by_address": True,
+    "checkpoint": '{"digest":"0123"}',
+    "first_run_id": "kube-0",
+    "cluster_ids": ["89ab", "4567"],
 }
 BUILT_IN_STEPS = {name: cls for name, cls in STEP_CLASSES_BY_NAME.items() if cls.__module__.startswith("harness.")}
 

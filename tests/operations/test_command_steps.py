@@ -81,7 +81,7 @@ def test_apply_runs_commands_in_order_and_stores_no_secret(operators, log):
 
 @pytest.mark.sampled("kills between commands", 24)
 @pytest.mark.parametrize("action", ["resume", "abort", "abort --rollback"])
-@pytest.mark.parametrize(("function", "kind"), [("replace", "started"), ("replace_with_handover", "done or skipped")])
+@pytest.mark.parametrize(("function", "kind"), [("replace", "started"), ("replace_with_takeover", "done or skipped")])
 @pytest.mark.parametrize("number", range(1, MAX_STEPS + 1))
 def test_silence_is_removed_after_kill_at_any_step(operators, log, number, function, kind, action):
     kill_at_step(operators, number, kind, *REPLACE, *using(function))

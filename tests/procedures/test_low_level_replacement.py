@@ -62,7 +62,7 @@ def test_example_has_guarded_steps_for_each_release_and_old_node(members):
         for old in old_nodes:
             example, reference = replacement.replace(view, old, new), guarded.replace(view, old, new, FEWEST)
 
-            assert example.handover is None
+            assert example.takeover is None
             assert list_cluster_steps(example) == list_cluster_steps(reference)
             assert example.refusals == reference.refusals
 

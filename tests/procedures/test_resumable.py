@@ -49,23 +49,23 @@ def remove_then_cordon(view, name):
 def test_own_plan_is_used_on_healthy_cluster():
     plan = remove_with_own_steps(healthy(3).view(), C)
 
-    assert (plan.handover, plan.steps[0]) == (None, EARLY)
+    assert (plan.takeover, plan.steps[0]) == (None, EARLY)
 
 
 @pytest.mark.parametrize(
     "cluster", [healthy(3).kill(C), healthy(3).label(C, None)], ids=["old node is down", "old node is unlabeled"]
 )
-def test_handover_keeps_first_and_final_steps(cluster):
+def test_takeover_keeps_first_and_final_steps(cluster):
     view = cluster.view()
 
     plan = remove_with_own_steps(view, C)
 
     assert plan.steps == (EARLY, *guarded.remove(view, C).steps, FINAL)
-    assert plan.handover.evidence == ()
+    assert plan.takeover.evidence == ()
 
 
-def hand_over_with(step, after):
-    """Return the handover for a dead node, of a removal that has ``step`` after its last step of the type ``after``."""
+def take_over_with(step, after):
+    """Return the takeover for a dead node, of a removal that has ``step`` after its last step of the type ``after``."""
 
     @resumable
     def remove(view, name):
@@ -77,44 +77,44 @@ def hand_over_with(step, after):
 
 
 @pytest.mark.parametrize("after", [steps.Backup, steps.Remove, steps.RollNextPod])
-def test_handover_runs_command_after_changes_that_precede_it(after):
+def test_takeover_runs_command_after_changes_that_precede_it(after):
     command = steps.RunCommand("check", ["true"])
 
-    kinds = [type(step) for step in hand_over_with(command, after).steps]
+    kinds = [type(step) for step in take_over_with(command, after).steps]
 
     later = kinds[kinds.index(steps.RunCommand) :]
     assert after not in later
     assert steps.ClearFiles in later
 
 
-def test_handover_drains_old_node_only_after_its_removal():
-    assert hand_over_with(steps.Drain(C, healthy(3).view().node(C).address), steps.Backup).steps[-1] == steps.Drain(
+def test_takeover_drains_old_node_only_after_its_removal():
+    assert take_over_with(steps.Drain(C, healthy(3).view().node(C).address), steps.Backup).steps[-1] == steps.Drain(
         C, healthy(3).view().node(C).address
     )
 
 
-def test_handover_skips_and_names_step_that_stops_another_member():
-    plan = hand_over_with(steps.Drain(B, healthy(3).view().node(B).address), steps.Backup)
+def test_takeover_skips_and_names_step_that_stops_another_member():
+    plan = take_over_with(steps.Drain(B, healthy(3).view().node(B).address), steps.Backup)
 
     assert steps.Drain(B, healthy(3).view().node(B).address) not in plan.steps
-    assert re.search(r"Drain at .*test_resumable.py", plan.handover.why)
+    assert re.search(r"Drain at .*test_resumable.py", plan.takeover.why)
 
 
-def test_handover_of_membership_steps_skips_nothing():
-    assert replace_node(healthy(3, 1).kill(B).view(), B, D).handover.evidence == ()
+def test_takeover_of_membership_steps_skips_nothing():
+    assert replace_node(healthy(3, 1).kill(B).view(), B, D).takeover.evidence == ()
 
 
-def test_handover_reports_unknown_steps_if_function_cannot_handle_state():
+def test_takeover_reports_unknown_steps_if_function_cannot_handle_state():
     @resumable
     def remove(view, name):
         raise KeyError(name)
 
-    assert "KeyError" in remove(healthy(3).kill(C).view(), C).handover.why
+    assert "KeyError" in remove(healthy(3).kill(C).view(), C).takeover.why
     with pytest.raises(KeyError):
         remove(healthy(3).view(), C)
 
 
-def test_handover_does_not_bypass_refusal_of_function():
+def test_takeover_does_not_bypass_refusal_of_function():
     @resumable
     def remove(view, name):
         raise Refused("outside the maintenance window")
@@ -130,7 +130,7 @@ def test_function_receives_options_only_if_it_declares_them():
 
     options = guarded.PlanOptions(accept_stall=True)
     assert remove(healthy(3).view(), C, options).notes == ("True",)
-    assert remove_with_own_steps(healthy(3).view(), C, options).handover is None
+    assert remove_with_own_steps(healthy(3).view(), C, options).takeover is None
 
 
 def test_function_name_must_contain_verb():

@@ -265,6 +265,10 @@ def test_deletion_without_listing_needs_finished_removal(create_lab) -> None:
     assert may_delete(view, removal, RunRecord("2", "repair", A, state=DONE))
     assert not may_delete(view, replace(removal, state=STOPPED))
     assert not may_delete(view, replace(removal, procedure="documented"))
+    nb, sb = (view.cluster_id(database) for database in Database)
+    for procedure in ("guarded", "documented", "team:remove"):
+        assert may_delete(view, replace(removal, procedure=procedure, cluster_ids=(nb, sb)))
+        assert not may_delete(view, replace(removal, procedure=procedure, cluster_ids=(nb, "another")))
     assert not may_delete(view, removal, RunRecord("2", "add", D, state=DONE))
     assert not may_delete(view, removal, RunRecord("2", "recover", A, state=DONE))
     assert not may_delete(create_lab(1).view(), replace(removal, node=B))

@@ -30,7 +30,7 @@ def replace(view, old, new):
 
 
 @resumable
-def replace_with_handover(view, old, new):
+def replace_with_takeover(view, old, new):
     return replace(view, old, new)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -13,14 +14,14 @@ from harness.cli.options.common import FILE, cluster_options, output_options
 from harness.cli.options.values import ClusterOptions
 from harness.cli.output import check_writable, print_message, write
 from harness.cli.protected_files import check_different_files
-from harness.cluster.run_record import NO_EFFECT
+from harness.cluster.run_record import NO_EFFECT, RunRecord, group_changes
 from harness.errors import BadInput, parsing_file
 from harness.operations.history import read_current_runs
 from harness.operations.journals import last_record, read_events
 from harness.operations.settings import state_directory
 from harness.procedures.plan import API_VERSION
 from harness.report import json_data
-from harness.report.layout import align_columns, wrap_text
+from harness.report.layout import wrap_text
 from harness.report.page import render
 from harness.report.run_history import is_lab_run, past_run_lines, past_run_page
 from harness.runner.journal import read
@@ -29,7 +30,6 @@ from harness.util.quoting import clean
 MAX_LISTED_RUNS = 20
 """The maximum number of runs to list. The most recent run is listed last."""
 
-COLUMN_TITLES = ("RUN", "STATE", "STEP", "CHANGE")
 UNKNOWN_RUN_DEFAULTS = {"verb": "run", "node": "(node not recorded in the journal)"}
 
 
@@ -92,18 +92,9 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
             json_data.dump({"apiVersion": API_VERSION, "kind": "Runs", "items": [r.as_dict() for r in records]}), path
         )
     elif records:
-        head, *rows = align_columns(
-            (COLUMN_TITLES, *((clean(r.run_id), clean(r.state), clean(r.step) or "-", "") for r in records))
-        )
-        lines = [head]
-        for record, row in zip(records, rows, strict=True):  # Put the time and user on a second line to fit 80 columns.
-            lines += wrap_text(clean(record.description), row.ljust(head.index(COLUMN_TITLES[-1])))
-            origin = f"by {record.who}@{record.host}" if record.host else ""
-            lines += [
-                "  " + clean(", ".join(filter(None, (record.began, origin, "in a lab" * is_lab_run(record.run_id)))))
-            ]
-        write("\n".join(lines), path)
-        changes = [record for record in records if record.run_id.startswith("kube-") and record.effect != NO_EFFECT]
+        write("\n\n".join("\n".join(_format_change(runs)) for runs in group_changes(records)), path)
+        latest = [runs[-1] for runs in group_changes(records)]
+        changes = [record for record in latest if record.run_id.startswith("kube-") and record.effect != NO_EFFECT]
         unfinished = [record for record in changes if record.is_open]
         if unfinished and not options.kube_context:
             print_message(
@@ -116,3 +107,16 @@ def _list_runs(options: ClusterOptions, output_format: str | None, path: Path | 
             else "no runs found on this machine; add --context NAME to list the runs recorded in a cluster",
             path,
         )
+
+
+def _format_change(runs: Sequence[RunRecord]) -> list[str]:
+    """Format a change with its current state, followed by each of its runs and their backups."""
+    lines = [*wrap_text(clean(runs[-1].description), f"{clean(runs[-1].state)}: ")]
+    for run in runs:
+        origin = f"by {run.who}@{run.host}" if run.host else ""
+        location = "in a lab" if is_lab_run(run.run_id) else ""
+        lines += wrap_text(clean(", ".join(filter(None, (run.run_id, run.began, origin, location)))), "  run ")
+        if run.step:
+            lines += wrap_text(clean(f"{run.procedure} procedure, last step {run.step}"), "      ")
+        lines += [f"      backup: {clean(str(path))}" for path in run.backups]
+    return lines

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from harness.cluster import ClusterView
-from harness.cluster.procedure_names import PlanVerb
+from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb
 from harness.cluster.run_record import ABORTED, DONE, STOPPED, RunRecord, unfinished, utc_now
 from harness.errors import OvnswapError
 from harness.procedures.custom.own_steps import PendingSteps, StepsNotRun, StepTracker, list_commands
@@ -19,7 +19,7 @@ from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning import lookup
 from harness.procedures.request import PlanRequest
-from harness.procedures.steps import RunCommand, Step
+from harness.procedures.steps import Backup, RunCommand, Step
 from harness.runner import Progress
 from harness.runner.runner import procedure_option
 from harness.util.quoting import clean
@@ -40,7 +40,7 @@ def find_author(record: RunRecord) -> str:
 
 def with_pending_steps(request: PlanRequest, runs: Sequence[RunRecord], warn: Callable[[str], None]) -> PlanRequest:
     """Return ``request`` with the pending steps of the unfinished run. Only warn if that run is another change."""
-    if (record := unfinished(runs)) is None or not find_author(record):
+    if (record := unfinished(runs)) is None or not (find_author(record) or record.steps_from):
         return request
     pending = PendingSteps.from_record(record)
     if record.description == request.description:
@@ -65,7 +65,7 @@ def explain_pending_steps(record: RunRecord, why: str = "") -> StepsNotRun:
 
 
 class StepRecorder:
-    """The record of a run, with its pending steps. ``save`` is called whenever one of them has finished.
+    """The record of a run, with its pending steps, checkpoint and backups. ``save`` is called if they change.
 
     A rollback inherits the cleanup steps of the run that it undoes.
     """
@@ -77,17 +77,18 @@ class StepRecorder:
         view: ClusterView,
         pending: PendingSteps | None,
         save: Callable[[RunRecord], None],
+        get_view: Callable[[], ClusterView | None] = lambda: None,
     ) -> None:
         earlier = view.unfinished_run
         if earlier is not None and earlier.back and pending is not None:
             record = replace(record, back=True)  # The operator continues the rollback with ``apply``.
-        self._record, self._save = record, save
+        self._record, self._save, self._get_view = record, save, get_view
         self.has_run_command = False
         if record.back and earlier is not None:
             pending = PendingSteps.from_record(earlier).select_cleanup()
         self._author, self._is_cleaned_up = "", False
-        if is_python_procedure(plan.procedure) or list_commands(plan):
-            self._author = plan.procedure
+        if is_python_procedure(plan.author) or list_commands(plan.reviewed or plan):
+            self._author = plan.author
         elif pending is not None and pending.steps:
             self._author = find_author(earlier) if earlier is not None else plan.procedure
             self._is_cleaned_up = pending.is_cleaned_up
@@ -95,23 +96,26 @@ class StepRecorder:
 
     def update(self, record: RunRecord) -> RunRecord:
         """Return ``record`` with the steps that are pending now."""
-        pending = self._tracker.pending.serialize()
+        pending = self._tracker.pending
         return replace(
             record,
             back=self._record.back,
             steps_from=self._author,
-            pending_steps=pending,
+            pending_steps=pending.serialize(),
+            checkpoint=pending.checkpoint.serialize() if pending.checkpoint is not None else "",
             is_cleaned_up=self._is_cleaned_up,
         )
 
     def watch(self, progress: Progress) -> None:
         self.has_run_command |= isinstance(progress.step, RunCommand)
-        if progress.kind in ("done", "skipped"):
-            self.finish(progress.number)
-
-    def finish(self, number: int) -> None:
-        if self._tracker.finish(number):
-            self._save(self.update(self._record))
+        before = self.update(self._record)
+        self._tracker.record_event(progress.kind, progress.number, self._get_view())
+        # A killed run cannot list its backups at its end. A restore has another recorder, whose progress must stay.
+        is_backup = progress.kind == "done" and isinstance(progress.step, Backup) and progress.text
+        if is_backup and self._record.verb in MEMBERSHIP_VERBS:
+            self._record = replace(self._record, backups=(*self._record.backups, progress.text))
+        if (after := self.update(self._record)) != before:
+            self._save(after)
 
     def check_end(self, view: ClusterView) -> StepsNotRun | None:
         """Return the error for a plan that has run to its end, if steps are still pending."""

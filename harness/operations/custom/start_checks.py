@@ -65,7 +65,7 @@ def add_start_checks(
         has_started: Whether the plan continues or rolls back an earlier run. It is then not simulated, and problems are
             only warnings, because an incomplete change must not be left in place.
     """
-    if not is_python_procedure(plan.procedure):
+    if not is_python_procedure(plan.author):
         unsaved = replace(request, saved=None)
         is_edited = request.saved is not None and plan.digest != build_plan(unsaved, view, inspect_files).digest
         if plan.verb not in MEMBERSHIP_VERBS:

@@ -13,7 +13,7 @@ from harness.cluster.backups import backup_file
 from harness.cluster.backups.loading import diagnose_loading, has_ovsdb_tool, read_records
 from harness.cluster.preflight import OK, REFUSED, WARN, Check
 from harness.cluster.procedure_names import MEMBERSHIP_VERBS, PlanVerb
-from harness.cluster.run_record import ABORTED, CONTINUED, RunRecord
+from harness.cluster.run_record import ABORTED, CONTINUED, RunRecord, group_changes
 from harness.operations.history import describe_run
 from harness.operations.incomplete_change import unfinished_change
 from harness.operations.unfinished_runs import (
@@ -49,7 +49,7 @@ def find_recorded_change(executor: KubernetesExecutor, view: ClusterView) -> Inc
 
 
 def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[Check]:
-    """Check that no run has work left, and that the members and the backups match the last run."""
+    """Check that no run has work left, and that the members and the backups match the last change."""
     record = view.unfinished_run
     if record is not None and (change is not None or record.replaced_databases):
         return [_report_unfinished(record, change)]
@@ -62,7 +62,8 @@ def check_last_run(view: ClusterView, change: IncompleteChange | None) -> list[C
         result = (RunState.COMPLETED if state is None or state is RunState.OPEN else state).value
         return [Check(RUN, WARN, f"{describe_run(last)}: the run did not finish, but {result}", _UNRECORDED)]
     members = _check_members(view, last) if last.verb in MEMBERSHIP_VERBS else []
-    return [*members, *_check_backups(last)]
+    runs = next(runs for runs in group_changes(view.runs) if last in runs)
+    return [*members, *(check for run in runs for check in _check_backups(run))]
 
 
 def _report_unfinished(record: RunRecord, change: IncompleteChange | None) -> Check:
@@ -112,15 +113,15 @@ def _is_membership_consistent(view: ClusterView) -> bool:
     return all(list(health.member_hosts(view, database)) == listed for database in DATABASES)
 
 
-def _check_backups(last: RunRecord) -> list[Check]:
+def _check_backups(run: RunRecord) -> list[Check]:
     """Check each backup of the run, and report either its problem or the command that restores it."""
     checks = []
-    for name in last.backups:
+    for name in run.backups:
         database = next((db for db in DATABASES if db.file in name), None)
         if database is None:
             continue
         if not Path(name).exists():
-            checks.append(Check("BACKUP", WARN, f"{name} not found on this machine", f"it was written on {last.host}"))
+            checks.append(Check("BACKUP", WARN, f"{name} not found on this machine", f"it was written on {run.host}"))
         elif damage := backup_file.find_damage(Path(name), database):
             checks.append(
                 Check("BACKUP", REFUSED, f"{name}: {damage}", "the backup cannot be restored", "create a new backup")

@@ -15,7 +15,8 @@ from harness.cluster import CENTRAL, ClusterView
 from harness.cluster.run_record import RunRecord
 from harness.errors import StepFailed
 from harness.procedures import steps
-from harness.procedures.plan import Plan
+from harness.procedures.custom.checkpoint import Checkpoint
+from harness.procedures.plan import Plan, is_python_procedure
 from harness.procedures.planning import lookup
 from harness.procedures.steps import RunCommand, Sleep, Step, from_dict
 from harness.procedures.steps.arguments import normalize_arguments
@@ -107,15 +108,22 @@ class PendingSteps:
 
     ``is_known`` is false if the run did not record them, like an exported script.
     ``is_cleaned_up`` means that an abort has run the cleanup steps, so the finished steps must run again.
+    ``checkpoint`` is None if the run did not follow a reviewed plan, or did not record its progress in it.
     """
 
     steps: tuple[Step, ...] = ()
     is_known: bool = True
     is_cleaned_up: bool = False
+    checkpoint: Checkpoint | None = None
 
     @classmethod
     def from_record(cls, record: RunRecord) -> PendingSteps:
-        return cls(tuple(map(_parse_step, record.pending_steps)), bool(record.steps_from), record.is_cleaned_up)
+        return cls(
+            tuple(map(_parse_step, record.pending_steps)),
+            is_known=bool(record.steps_from),
+            is_cleaned_up=record.is_cleaned_up,
+            checkpoint=Checkpoint.parse(record.checkpoint),
+        )
 
     def serialize(self) -> tuple[str, ...]:
         return tuple(map(_serialize_step, self.steps))
@@ -163,25 +171,47 @@ class StepTracker:
         self._plan = plan
         self._own = find_own_steps(plan, view)
         self._missing = earlier.match(plan, view)[1] if earlier is not None else ()
+        self._checkpoint = _select_checkpoint(plan, view, earlier)
 
     @property
     def pending(self) -> PendingSteps:
-        return PendingSteps((*self._missing, *self._own.values()))
+        return PendingSteps((*self._missing, *self._own.values()), checkpoint=self._checkpoint)
 
-    def finish(self, number: int) -> bool:
-        """Record that step ``number`` is done. Return whether it was pending."""
-        return self._own.pop(number - 1, None) is not None
+    def record_event(self, kind: str, number: int, view: ClusterView | None) -> None:
+        """Record a progress event of step ``number``. ``view`` is the last view that the runner has polled."""
+        is_finished = kind in ("done", "skipped")
+        if is_finished:
+            self._own.pop(number - 1, None)
+        if self._checkpoint is None or view is None:
+            return
+        if is_finished:
+            self._checkpoint = self._checkpoint.advance(self._plan, number, view)
+        elif kind == "failed" and not isinstance(self._plan.steps[number - 1], RunCommand):
+            # The step would probably fail again. The cause of a failed command is outside the cluster.
+            self._checkpoint = replace(self._checkpoint, has_failed=True)
 
     def check_end(self, view: ClusterView) -> StepsNotRun | None:
         """Return the error for a plan that has run to its end, if steps of an earlier plan are still pending."""
         if not self.pending.has_work(view):
             return None
-        handover = self._plan.handover
+        takeover = self._plan.takeover
         return StepsNotRun(
             f"the members are final, but these steps were not run: {self.pending.describe()}",
-            why=handover.why if handover is not None and handover.evidence else "the resumed plan does not have them",
+            why=takeover.why if takeover is not None and takeover.evidence else "the resumed plan does not have them",
             todo="make the procedure return these steps in every state of the change, with the same titles and values",
         )
+
+
+def _select_checkpoint(plan: Plan, view: ClusterView, earlier: PendingSteps | None) -> Checkpoint | None:
+    """Return the checkpoint with which a run of ``plan`` starts, or None if it does not run a user's reviewed plan."""
+    if plan.reviewed is not None and earlier is not None and earlier.checkpoint is not None:
+        return earlier.checkpoint.repeat_commands(plan.reviewed) if earlier.is_cleaned_up else earlier.checkpoint
+    is_users_plan = is_python_procedure(plan.procedure) or any(
+        step.origin or isinstance(step, RunCommand) for step in plan.steps
+    )
+    if earlier is None and is_users_plan and plan.takeover is None and not plan.refusals:
+        return Checkpoint.start(plan, view)
+    return None
 
 
 def _identify(step: Step, plan: Plan, old_name: str) -> str:

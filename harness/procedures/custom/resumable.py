@@ -10,8 +10,8 @@ from harness.cluster import CENTRAL, DATABASES, ClusterView, health
 from harness.cluster.addresses import split_list
 from harness.cluster.procedure_names import PlanVerb
 from harness.procedures import guarded
-from harness.procedures.custom.handover import hand_over
 from harness.procedures.custom.python_procedure import infer_verb
+from harness.procedures.custom.takeover import take_over
 from harness.procedures.membership import PlanOptions
 from harness.procedures.plan import Plan
 from harness.procedures.planning import lookup
@@ -20,9 +20,10 @@ from harness.procedures.planning import lookup
 def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
     """Make a procedure survive interruptions and node failures, without code for resuming.
 
-    The function's plan is used if the cluster is healthy and the members, labels and addresses are still unchanged.
-    Otherwise, the guarded procedure changes the members, and the function's own steps are inserted into its plan. This
-    is called a takeover, and its plan has a ``HANDOVER`` warning.
+    The function's plan is used if the cluster is healthy and the change has not started. A resumed run continues that
+    plan if the cluster is healthy and as the last finished step left it. Otherwise, the guarded procedure changes the
+    members, and the function's own steps are inserted into its plan. This is called a takeover, and its plan has a
+    ``HANDOVER`` warning.
 
     - The guarded procedure does the membership steps in its own order. These are the steps for ovn-central's label,
       replicas, address lists, rollout, kicks and database files. It also backs up the databases.
@@ -34,8 +35,8 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
 
     If the old node's Node was deleted, the function receives its address instead of its name.
 
-    A function without this decorator must handle each state itself. It gets a takeover only if the members are already
-    final, and only its last steps are left. Such a function should follow these rules:
+    A function without this decorator must handle those other states itself. It gets a takeover only if the members are
+    already final, and only its last steps are left. Such a function should follow these rules:
 
     - Compute the final addresses from ``view.node_ips``.
     - Completed steps may stay in the plan, because the runner skips them.
@@ -59,9 +60,9 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
         def build_own_plan() -> Plan:
             return function(view, *nodes, chosen) if takes_options else function(view, *nodes)
 
-        if not (reason := _explain_handover(view, verb, nodes, chosen)):
+        if not (reason := _explain_takeover(view, verb, nodes, chosen)):
             return build_own_plan()
-        return hand_over(getattr(guarded, verb)(view, *nodes, chosen), build_own_plan, view, reason)
+        return take_over(getattr(guarded, verb)(view, *nodes, chosen), build_own_plan, view, reason)
 
     # functools.wraps would also copy the signature, and ovnswap would then omit the options.
     for name in WRAPPER_ASSIGNMENTS:
@@ -69,7 +70,7 @@ def resumable(function: Callable[..., Plan]) -> Callable[..., Plan]:
     return procedure
 
 
-def _explain_handover(view: ClusterView, verb: str, nodes: Sequence[str], options: PlanOptions) -> str:
+def _explain_takeover(view: ClusterView, verb: str, nodes: Sequence[str], options: PlanOptions) -> str:
     """Return why a plain list of steps does not apply to the cluster in ``view``, or "" if it does."""
     if options.reconcile:
         return "--reconcile was given"

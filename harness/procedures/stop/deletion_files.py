@@ -127,8 +127,16 @@ def _find_removal(view: ClusterView, node: Node, runs: Sequence[RunRecord]) -> R
             return None
         if node.name in (run.node, run.spare, *run.members):
             is_removal = run.verb in (PlanVerb.REMOVE, PlanVerb.REPLACE) and run.node == node.name
-            return run if is_removal and (run.state, run.procedure) == (DONE, ProcedureName.GUARDED) else None
+            return run if is_removal and run.state == DONE and _has_kept_data(view, run) else None
     return None
+
+
+def _has_kept_data(view: ClusterView, run: RunRecord) -> bool:
+    """Check that the databases are the Raft clusters from before ``run``. A bootstrap creates a new cluster ID."""
+    if run.cluster_ids and all(run.cluster_ids):
+        return run.cluster_ids == health.list_cluster_ids(view)
+    # Without recorded IDs, only the guarded procedure is known to stop if a second cluster appears.
+    return run.procedure == ProcedureName.GUARDED and not run.steps_from
 
 
 def _may_need_renamed_files(view: ClusterView, files: NodeFiles, database: Database) -> bool:

@@ -95,13 +95,13 @@ class RunTrace:
         """Whether a poll showed a leader that had dropped all other members from its own configuration."""
         self._next_leader_check = started
         self._attempt = -1
-        self._has_own_steps = self._was_handed_over = False
+        self._has_own_steps = self._was_taken_over = False
         self._step: StartedStep | None = None
 
     @property
-    def lacks_handover(self) -> bool:
+    def lacks_takeover(self) -> bool:
         """Whether a user's code created steps, and the guarded procedure never took over from it."""
-        return self._has_own_steps and not self._was_handed_over
+        return self._has_own_steps and not self._was_taken_over
 
     def has_passed_earlier(self, started: StartedStep) -> bool:
         """Return whether an earlier attempt got past a step with the same title as ``started``."""
@@ -111,8 +111,8 @@ class RunTrace:
         return False
 
     def record_plan(self, plan: Plan) -> None:
-        self._has_own_steps |= is_python_procedure(plan.procedure) or any(step.origin for step in plan.steps)
-        self._was_handed_over |= plan.handover is not None
+        self._has_own_steps |= is_python_procedure(plan.author) or any(step.origin for step in plan.steps)
+        self._was_taken_over |= plan.takeover is not None
 
     def start_attempt(self, watch: ProgressCallback | None) -> ProgressCallback:
         """Return the runner's callback for a new attempt. It notes the current step, and then calls ``watch``."""

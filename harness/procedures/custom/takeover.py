@@ -19,15 +19,15 @@ from harness.procedures.custom.own_steps import (
     is_membership_step,
 )
 from harness.procedures.custom.python_procedure import ProcedureError
-from harness.procedures.plan import HANDOVER, Plan
+from harness.procedures.plan import TAKEOVER, Plan
 from harness.procedures.steps import Step
 
 _WAITS = (steps.AwaitClients, steps.RolloutStatus, steps.AwaitInOrder)
 """The membership steps that an author can also use to wait for a final step."""
 
 
-def hand_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView, reason: str) -> Plan:
-    """Return the guarded ``plan`` with the procedure's own checks and steps, and a warning about the handover."""
+def take_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView, reason: str) -> Plan:
+    """Return the guarded ``plan`` with the procedure's own checks and steps, and a warning about the takeover."""
     seen = f"the guarded procedure takes over from this procedure, because {reason}"
     try:
         own_plan = build_own_plan()
@@ -37,7 +37,7 @@ def hand_over(plan: Plan, build_own_plan: Callable[[], Plan], view: ClusterView,
         cause = error.seen if isinstance(error, ProcedureError) else f"the function raised {type(error).__name__}"
         unknown = f"all other steps, which are unknown because {cause} in this state"
         return replace(plan, checks=(*plan.checks, _build_warning(seen, (unknown,))))
-    if own_plan.handover is not None:
+    if own_plan.takeover is not None:
         return replace(own_plan, old=plan.old)
     own_plan = replace(own_plan, steps=tuple(own_plan.steps))
     own_checks = (check for check in own_plan.checks if check not in plan.checks)
@@ -98,15 +98,15 @@ def _list_skipped_steps(plan: Plan, own_plan: Plan, view: ClusterView) -> tuple[
 
 def _build_warning(seen: str, skipped: tuple[str, ...]) -> Check:
     if not skipped:
-        return Check(HANDOVER, WARN, seen, "it uses its own order for the membership steps, and skips no other step")
+        return Check(TAKEOVER, WARN, seen, "it uses its own order for the membership steps, and skips no other step")
     why = f"it uses its own order for the membership steps, and skips: {'; '.join(skipped)}"
-    return Check(HANDOVER, WARN, seen, why, "check whether you still need these steps", evidence=skipped)
+    return Check(TAKEOVER, WARN, seen, why, "check whether you still need these steps", evidence=skipped)
 
 
 def drop_finished_steps(plan: Plan, view: ClusterView, pending: PendingSteps) -> Plan:
     """Return ``plan`` without the own steps that an earlier run has finished.
 
-    Without a handover, only commands are dropped. The procedure's other steps may rely on being checked again.
+    Without a takeover, only commands are dropped. The procedure's other steps may rely on being checked again.
     """
     if not pending.is_known or pending.is_cleaned_up:
         return plan
@@ -114,7 +114,7 @@ def drop_finished_steps(plan: Plan, view: ClusterView, pending: PendingSteps) ->
     finished = {
         index
         for index, step in find_own_steps(plan, view).items()
-        if index < first and (plan.handover is not None or isinstance(step, steps.RunCommand))
+        if index < first and (plan.takeover is not None or isinstance(step, steps.RunCommand))
     }
     return replace(plan, steps=tuple(step for index, step in enumerate(plan.steps) if index not in finished))
 
@@ -133,7 +133,7 @@ def plan_final_steps(
     view = replace(view, has_final_steps=True)
     plan = guarded = build_guarded_plan(view)
     if pending.steps or not pending.is_known:
-        plan = hand_over(guarded, lambda: build_own_plan(view), view, "the members are already final")
+        plan = take_over(guarded, lambda: build_own_plan(view), view, "the members are already final")
     if plan.refusals and not guarded.refusals:
         refusal = plan.refusals[0]
         raise Refused(f"{refusal.id}: {refusal.seen}", why=refusal.why, todo=refusal.todo)
