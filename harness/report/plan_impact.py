@@ -59,14 +59,14 @@ def count_reversible_steps(plan: Plan) -> int:
     if not retiring:
         return len(plan.steps)
     # Another procedure has to finish before its reverse plan, and the old node is gone by then.
-    return retiring[0] if plan.procedure == ProcedureName.GUARDED else 0
+    return retiring[0] if plan.author == ProcedureName.GUARDED else 0
 
 
 def format_rollback(plan: Plan) -> list[str]:
     """Return the lines that explain how to undo a run of ``ovnswap apply``, and which step cannot be undone."""
     rollback = "This plan cannot be rolled back. If it is interrupted, run `ovnswap resume` to finish it."
     if can_roll_back(plan.verb, plan.target):
-        command = f"ovnswap abort --rollback{procedure_option(plan.procedure)}"
+        command = f"ovnswap abort --rollback{procedure_option(plan.author)}"
         rollback = f"`{command}` restores the previous membership, regardless of where the run stopped."
     return [rollback, *describe_lasting_effects(plan)]
 

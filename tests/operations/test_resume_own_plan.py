@@ -111,7 +111,7 @@ def test_saved_plan_resumes_as_itself(operators, tmp_path):
 def edit_record(operators, edit):
     *earlier, last = read_runs(operators)
     edit(last)
-    operators.edit_lock({RUNS: json.dumps([*earlier, last])})
+    operators.edit_lock({"runs": json.dumps([*earlier, last])})
 
 
 def inject_address(record):
@@ -163,7 +163,7 @@ def test_resumed_change_is_one_change_with_its_first_backups(operators, monkeypa
 
     assert len(first["backups"]) == 2
     assert all(path in history and path in verification for path in first["backups"])
-    assert history.startswith(f"done: replace {C} with {D}\n  run {first['run_id']}")
+    assert history.startswith(f"done: replace {C} with {D}\n  {first['run_id']}")
     assert (history.count(" with "), last["run_id"] in history) == (1, True)
     assert max(len(line) for line in history.splitlines() if "backup:" not in line) <= 80
     assert run(operators, "check", "stop", C, "--permanent").count("NO-GO") == 0

@@ -115,8 +115,8 @@ def _format_change(runs: Sequence[RunRecord]) -> list[str]:
     for run in runs:
         origin = f"by {run.who}@{run.host}" if run.host else ""
         location = "in a lab" if is_lab_run(run.run_id) else ""
-        lines += wrap_text(clean(", ".join(filter(None, (run.run_id, run.began, origin, location)))), "  run ")
-        if run.step:
-            lines += wrap_text(clean(f"{run.procedure} procedure, last step {run.step}"), "      ")
-        lines += [f"      backup: {clean(str(path))}" for path in run.backups]
+        last_step = f", last step {run.step}" if run.step else ""
+        lines += wrap_text(clean(f"{run.run_id} ({run.procedure} procedure){last_step}"), "  ")
+        lines += wrap_text(clean(", ".join(filter(None, (run.began, origin, location)))), "    ")
+        lines += [f"    backup: {clean(str(path))}" for path in run.backups]
     return lines

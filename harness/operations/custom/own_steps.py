@@ -117,6 +117,13 @@ class StepRecorder:
         if (after := self.update(self._record)) != before:
             self._save(after)
 
+    def finish(self, number: int) -> None:
+        """Record a step that the operator has done manually. Its end state is unknown, so the checkpoint is dropped."""
+        before = self._tracker.pending.steps
+        self._tracker.record_event("done", number, None)
+        if self._tracker.pending.steps != before:
+            self._save(self.update(self._record))
+
     def check_end(self, view: ClusterView) -> StepsNotRun | None:
         """Return the error for a plan that has run to its end, if steps are still pending."""
         error = self._tracker.check_end(view)

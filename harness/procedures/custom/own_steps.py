@@ -122,7 +122,7 @@ class PendingSteps:
             tuple(map(_parse_step, record.pending_steps)),
             is_known=bool(record.steps_from),
             is_cleaned_up=record.is_cleaned_up,
-            checkpoint=Checkpoint.parse(record.checkpoint),
+            checkpoint=Checkpoint.parse(record.checkpoint) if record.steps_from else None,
         )
 
     def serialize(self) -> tuple[str, ...]:
@@ -182,10 +182,10 @@ class StepTracker:
         is_finished = kind in ("done", "skipped")
         if is_finished:
             self._own.pop(number - 1, None)
-        if self._checkpoint is None or view is None:
+        if self._checkpoint is None:
             return
         if is_finished:
-            self._checkpoint = self._checkpoint.advance(self._plan, number, view)
+            self._checkpoint = self._checkpoint.advance(self._plan, number, view) if view is not None else None
         elif kind == "failed" and not isinstance(self._plan.steps[number - 1], RunCommand):
             # The step would probably fail again. The cause of a failed command is outside the cluster.
             self._checkpoint = replace(self._checkpoint, has_failed=True)
