@@ -132,7 +132,9 @@ def test_abort_with_guarded_procedure_closes_run_and_names_cleanup(operators, lo
 
 def test_resume_fails_if_function_no_longer_returns_pending_steps(operators, log):
     operators.killed_at("inventory", "apply", "remove", C, *using("remove_and_forget"))
-    operators.lab.scale(steps.CONTROLLER, 1)  # On an unchanged cluster, the reviewed plan would supply the steps.
+    (record,) = read_runs(operators)
+    del record["checkpoint"]  # With it, the reviewed plan would supply the steps.
+    operators.edit_lock({"runs": json.dumps([record])})
 
     assert operators.type("resume", *using("remove_and_forget")).exit_code == ExitCode.NEEDS_ATTENTION
 
