@@ -80,8 +80,8 @@ def record(name: str, arguments: tuple[str, ...], result: Result, folder: Path) 
     text = text.replace(str(folder), "TMP")
     for pattern, placeholder in VOLATILE.items():
         text = re.sub(pattern, placeholder, text)
-    if name == "history":  # Column widths depend on the process ID, which is part of the run ID.
-        text = re.sub(r"\n {20,}| {2,}", " ", text)
+    if name == "history":  # Line breaks depend on the process ID, which is part of the run ID.
+        text = re.sub(r"\n? {2,}", " ", text)
     check(f"commands/{name}.txt", f"ovnswap {' '.join(arguments)}", text)
 
 
