@@ -13,6 +13,14 @@ from tests.support.hidden_programs import hide_installed_ovs
 
 
 @pytest.fixture(scope="session", autouse=True)
+def _use_temporary_state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep the failed runs of the tests out of the developer's state directory."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
 def _skip_bash_check() -> Iterator[None]:
     """Keep the gate from repeating each script's first run in the sandbox, which takes seconds.
 

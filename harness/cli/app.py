@@ -48,6 +48,7 @@ COMMAND_GROUPS = {
         "plan": "Show the steps to remove, add or replace a node.",
         "check": "Run the preflight checks for a change.",
         "rehearse": "Test a procedure in a lab with fault injection.",
+        "replay": "Run a failed case of a rehearsal or a gate again.",
     },
     "Apply a change": {
         "apply": "Run a procedure and verify the result.",

@@ -135,6 +135,7 @@ def _gate_procedure(
 
 def _write_result(result: DirectoryResult, options: GateOptions) -> None:
     write_reports(
+        result.results,
         options,
         format_report=partial(format_directory_report, result),
         format_summary=partial(format_directory_summary, result),

@@ -2,18 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from pathlib import Path
 
 from harness.cli.options.gate import GateOptions
 from harness.cli.output import print_message, write_atomically
+from harness.cli.replay_records import RECORDS_FILE, save_records
 from harness.errors import BadInput
 from harness.gate.report.github import SUMMARY_LIMIT
+from harness.gate.report.text import build_replay_arguments
+from harness.gate.result import GateResult
 from harness.report.page import Page, render
 
-REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html")
+REPORT_FILES = ("gate.txt", "gate.json", "junit.xml", "summary.md", "gate.html", RECORDS_FILE)
+
+
+def save_failures(results: Sequence[GateResult], report: Path | None) -> None:
+    """Store the runs that have an ID. Those that fail the gate come first, because the first is replayed by default."""
+    runs = [(result, failure.shortest_run) for result in results for failure in result.failures]
+    for result in results:
+        accepted = (*result.inherited_failures, *result.approved_failures, *result.unresumable_failures)
+        runs += [(result, failure.shortest_run) for failure in accepted]
+        runs += [(result, run.summary) for run in result.other_releases if run.problem]
+    save_records([(run, build_replay_arguments(result, run.case)) for result, run in runs], report)
 
 
 def write_reports(
+    results: Sequence[GateResult],
     options: GateOptions,
     *,
     format_report: Callable[[str], str],
@@ -25,6 +40,7 @@ def write_reports(
     ``format_report`` receives an output format, and ``format_summary`` receives the maximum size in bytes.
     """
     directory, job_summary = options.report, options.job_summary
+    save_failures(results, directory)
     try:
         if directory is not None:
             for name, form in (("gate.txt", "text"), ("gate.json", "json"), ("junit.xml", "junit")):

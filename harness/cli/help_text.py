@@ -37,6 +37,7 @@ EXAMPLES = {
     "convert": ("ovnnb_db.db nb.backup", "nb.backup repaired.backup --drop-overwritten"),
     "lint": ("replace-node.md", "replace-node.sh cluster.txt -o sarif -f lint.sarif"),
     "gate": ("replace-node.sh cluster.txt", "runbooks.ours:replace --depth quick"),
+    "replay": ("", "3fa91c07 --report gate-report --procedure replace-node.sh"),
     "init": ("", "ovn-maintenance"),
     "lab": ("cluster.txt", "--speed 5 -- sh plan.sh"),
 }

@@ -20,6 +20,7 @@ from harness.cli.output import (
     write_atomically,
     write_with_fallback,
 )
+from harness.cli.replay_records import RECORDS_FILE, save_records
 from harness.cluster.runs.recording import MarkKind, Recording
 from harness.errors import BadInput, ExitCode
 from harness.operations.replan import rehearsal_advice
@@ -37,7 +38,8 @@ from harness.rehearsal.campaign import (
 from harness.rehearsal.case import Case
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.lab_setup import open_lab
-from harness.rehearsal.statistics import RehearsalTally
+from harness.rehearsal.statistics import RehearsalTally, RunResult
+from harness.rehearsal.verdict import FAILING_VERDICTS
 from harness.report import json_data
 from harness.report.rehearsal.baseline import Baseline, record_baseline
 from harness.report.rehearsal.brief import format_first_failure
@@ -46,7 +48,13 @@ from harness.report.rehearsal.decision_text import decision_lines, rehearsal_lin
 from harness.report.rehearsal.json_data import rehearsal_data
 from harness.report.rehearsal.lab import UNKNOWN_ORIGIN, LabOrigin
 from harness.report.rehearsal.progress import RehearsalLive, TimeLeft, progress_line
-from harness.report.rehearsal.text import describe_fault_plans, detail_lines, estimate_lines, step_lines
+from harness.report.rehearsal.text import (
+    describe_fault_plans,
+    detail_lines,
+    estimate_lines,
+    find_worst_failure,
+    step_lines,
+)
 from harness.runner.recorder import RunRecorder
 from harness.util.quoting import clean
 from harness.util.signals import Halted, allow_interruption, stop_on_signals
@@ -91,7 +99,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
         todo = "limit it with --depth quick or --runs N, select one fault with --at, or use --backend sim"
         raise BadInput("a full rehearsal would take hours on real servers", todo=todo)
     digest = campaign.check_plan(request)
-    make_directory(options.report, ("report.txt", "report.html", "receipt.json"))
+    make_directory(options.report, ("report.txt", "report.html", "receipt.json", RECORDS_FILE))
     watcher = _TerminalListener(request.deadline)
     cases = campaign.prepare_cases(request, watcher)
     print_message(
@@ -106,6 +114,7 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
             for line in estimate_lines(replace(request, pool=pool), cases):
                 print_message(line)
             rehearsal = campaign.run_rehearsal(replace(request, pool=pool), digest, cases, stop, watcher)
+        _save_failures(rehearsal, options.report)
         stop.set_deadline(request.deadline)
         code = ExitCode.INTERRUPTED if stop.signal_received else _select_exit_code(rehearsal)
         if options.form == "json":
@@ -121,6 +130,15 @@ def run(request: RehearsalRequest, options: RehearseOptions, origin: LabOrigin =
                 raise
             print_message(f"note: {error.seen}")
     return code
+
+
+def _save_failures(rehearsal: Rehearsal, report: Path | None) -> None:
+    """Store the failed runs that the reports show. The timing of real servers cannot be replayed."""
+    runs: list[single_run.RunSummary | RunResult] = []
+    if rehearsal.backend == "sim" and (worst := find_worst_failure(rehearsal)) is not None:
+        runs += [failure.shortest_run for failure in (worst, *rehearsal.tally.failures)]
+        runs += [cell.worst for cell in rehearsal.tally.by_cell.values() if cell.worst.verdict in FAILING_VERDICTS]
+    save_records([(run, rehearsal.options) for run in runs], report)
 
 
 def _select_exit_code(rehearsal: Rehearsal) -> ExitCode:

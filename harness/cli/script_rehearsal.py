@@ -6,6 +6,7 @@ import os
 from dataclasses import replace
 
 from harness.cli.commands.gate import EXIT_CODES
+from harness.cli.gate_output import save_failures
 from harness.cli.inputs.gate import GateInput, supervise_gate
 from harness.cli.options.budget import parse_duration
 from harness.cli.output import write
@@ -35,6 +36,7 @@ def rehearse_script(script: Script, case: Case, arguments: ReplayArguments, opti
     )
     with supervise_gate(settings) as (supervised, stop):
         (result,) = GateInput([], _build_subject(script, case, arguments)).run_gate(supervised)
+    save_failures([result], None)
     if options.form == "json":
         data = gate_data([result]) | serialize_releases(case.spec.versions) | serialize_uncopied(case.spec)
         write(json_data.dump(data), options.path)

@@ -98,6 +98,17 @@ class Script:
         return cls(path, subject.arguments, subject.data, execution_method, stubs=subject.stubs)
 
     @classmethod
+    def from_selection(
+        cls, path: Path, arguments: Sequence[str], *, verb: str, node: str, uses_sandbox: bool
+    ) -> Script:
+        """Return the script in ``path``, or only its procedure for ``verb``. With a ``node``, it can be retargeted."""
+        data = read_bytes(path)
+        if node:
+            return cls.from_procedure(path, data, verb)
+        part = reader.extract_procedure(data, str(path), verb) if verb else b""
+        return cls(path, arguments, part, SANDBOX if uses_sandbox else "")
+
+    @classmethod
     def from_procedure(cls, path: Path, data: bytes, verb: str) -> Script:
         """Return a script that runs the file's procedure for the operation ``verb``, such as ``remove``.
 

@@ -1,14 +1,17 @@
-"""Run one case for a user who reads its event log, and add the write stalls and the pod restarts to that log.
+"""Name a failed run for ``ovnswap replay``, and run one case for a user who reads its event log.
 
-The events are added after the run, so they change neither its digest nor which failure a rehearsal selects.
+The write stalls and the pod restarts are added to that log after the run, so they change neither its digest nor which
+failure a rehearsal selects.
 """
 
 from __future__ import annotations
 
+import hashlib
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from dataclasses import replace
+from typing import Protocol
 
 from harness.cluster import DATABASES
 from harness.cluster.client_history import History
@@ -33,6 +36,26 @@ _POD_STOP_MESSAGES = {
     StopReason.LIVENESS: "Kubernetes restarts ovn-central on {node} (liveness probe failed)",
     StopReason.EXITED: "Kubernetes restarts ovn-central on {node} (container exited)",
 }
+
+
+class FinishedRun(Protocol):
+    """A case, and the digest of the trace that it produced."""
+
+    @property
+    def case(self) -> Case: ...
+
+    @property
+    def digest(self) -> str: ...
+
+
+def compute_run_id(run: FinishedRun) -> str:
+    """Return the short ID of ``run``. The same case with the same trace has the same ID on every machine."""
+    return hashlib.sha256(f"{run.case.identity} {run.digest}".encode()).hexdigest()[:8]
+
+
+def format_replay(run: FinishedRun) -> str:
+    """Return the command that replays the failed ``run``, once the rehearsal or the gate has stored it."""
+    return f"ovnswap replay {compute_run_id(run)}"
 
 
 def replay_case(case: Case, backend: str = "sim", recorder: RunRecorder | None = None) -> RunSummary:

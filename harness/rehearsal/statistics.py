@@ -44,12 +44,13 @@ class RunResult:
     verdict: Verdict
     stall: float
     reason: Reason | None
+    digest: str
 
     @classmethod
     def from_summary(cls, summary: RunSummary) -> RunResult:
         # The first reason of an exempt run is the exemption, and the second is the damage.
         reasons = summary.problems[1:] if summary.verdict is Verdict.LAID else summary.problems
-        return cls(summary.case, summary.verdict, max(summary.stalls), reasons[0] if reasons else None)
+        return cls(summary.case, summary.verdict, max(summary.stalls), reasons[0] if reasons else None, summary.digest)
 
     @property
     def rank(self) -> tuple[int, int, float, str, str]:

@@ -31,7 +31,7 @@ from harness.gate.report.github import TRUNCATION_NOTE, format_annotations, form
 from harness.gate.report.json_data import gate_data
 from harness.gate.report.junit import format_junit
 from harness.gate.report.page import gate_page
-from harness.gate.report.text import format_failure_headline, format_gate_report, format_replay_command
+from harness.gate.report.text import format_failure_headline, format_gate_report
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, GateResult, group_failures
 from harness.gate.settings import GateSettings
 from harness.gate.subject import built_in_subjects, subjects_from_file
@@ -40,6 +40,7 @@ from harness.rehearsal.case import Case, PlannedFault
 from harness.rehearsal.control_run import Controls
 from harness.rehearsal.lab_setup import open_lab
 from harness.rehearsal.receipt import INTERRUPTED
+from harness.rehearsal.replay import format_replay
 from harness.rehearsal.single_run import Verdict
 from harness.report.page import render
 from harness.runner.explain import remedies
@@ -202,7 +203,7 @@ def test_long_stall_report_has_command_that_replays_run(monkeypatch: pytest.Monk
     result = run_gate(subject, GateSettings(budget=None, runs=1, profiles=VERSION_PROFILES[:1], max_real_replays=0))
     run = result.failures[0].shortest_run
     assert (result.verdict, run.violations[0].invariant, run.case.planned_faults) == (FAILED, "L2", ())
-    assert f"next: {format_replay_command(result, run.case)}" in format_gate_report([result])
+    assert f"next: {format_replay(run)}" in format_gate_report([result])
 
 
 # -- outputs ----------------------------------------------------------------------------------------------------------
@@ -262,7 +263,7 @@ def test_gate_command_writes_report_and_job_summary(tmp_path: Path) -> None:
     assert result.exit_code == 1
     assert result.stdout.startswith("::error file=")
     assert {entry.name for entry in (tmp_path / "out").iterdir()} == {
-        *("gate.txt", "gate.json", "gate.html", "junit.xml", "summary.md")
+        *("gate.txt", "gate.json", "gate.html", "junit.xml", "summary.md", "replays.json")
     }
     assert job.read_text().startswith("before\n### ")
 
@@ -356,7 +357,7 @@ def test_replay_command_selects_same_procedure(tmp_path: Path) -> None:
     lines = ovnswap("gate", str(path), *options).stdout.splitlines()
     position = next(index for index, line in enumerate(lines) if "replay: ovnswap " in line)
     replayed = ovnswap(*shlex.split(lines[position].partition("replay: ovnswap ")[2]))
-    assert " --verb add " in lines[position]
+    assert "the trace is the same" in replayed.stderr
     assert all(line.strip() in replayed.stdout for line in lines[position - 6 : position - 1])
 
 

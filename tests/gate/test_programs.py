@@ -241,7 +241,7 @@ def test_gate_passes_correct_program_and_locates_injected_mistake(tmp_path: Path
     if not is_correct:
         errors = [line for line in result.stdout.splitlines() if line.startswith("::error ")]
         assert any(line.startswith(f"::error file={path},line={pair.line},") for line in errors)
-        (failure,) = (line for line in errors if f"replay: ovnswap rehearse {path} --as-is" in line)
+        (failure,) = (line for line in errors if "replay: ovnswap replay " in line)
         assert pair.expected_message in failure
         assert "outcome:" not in failure  # The annotation has the explanation, but not the whole event log.
         assert failure.count("%0A") <= 10

@@ -155,7 +155,7 @@ def test_every_format_shows_inherited_failure_with_replay(simulate):
         render(gate_page(results)),
     ):
         assert "inherited" in report
-        assert "ovnswap rehearse" in report
+        assert "ovnswap replay" in report
         assert "fails in the same case" in report
 
 

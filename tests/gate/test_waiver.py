@@ -101,10 +101,12 @@ def test_stall_fails_gate_and_replay_and_rehearsal(tmp_path: Path, monkeypatch: 
     gate = ovnswap("gate", "late_clients:add", "--members", "4", *QUICK, "--runs", "2", "--report", "reports")
     assert (gate.exit_code, "L2" in gate.stdout) == (1, True)
     assert "L2" in ElementTree.parse("reports/junit.xml").find(".//testcase/failure").text
-    command = next(line for line in gate.stdout.splitlines() if line.startswith("next: ovnswap rehearse"))
-    arguments = shlex.split(command)[2:]
-    replay = ovnswap(*arguments)
+    command = next(line for line in gate.stdout.splitlines() if line.startswith("next: ovnswap replay"))
+    replay = ovnswap(*shlex.split(command)[2:])
     assert (replay.exit_code, "L2" in replay.stdout) == (1, True)
+    arguments = shlex.split(json.loads(Path("reports/gate.json").read_text())["subjects"][0]["stories"][0]["replay"])[
+        1:
+    ]
     arguments.remove("--no-faults")
     rehearsal = ovnswap(*arguments, "--faults", "clock", "--jobs", "1", "--runs", "1")
     assert (rehearsal.exit_code, "L2" in rehearsal.stderr) == (1, True)

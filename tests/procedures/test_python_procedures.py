@@ -360,8 +360,9 @@ def test_gate_fails_missing_kick_and_prints_working_replay_command(subject: str)
     result = ovnswap("gate", subject, *FEW)
     assert result.exit_code == ExitCode.FAILED
     assert remedies.KICK_DEPARTING.text in " ".join(result.stdout.split())
-    replay = next(line for line in result.stdout.splitlines() if "ovnswap rehearse " in line)
-    assert ovnswap(*shlex.split(replay.partition("ovnswap ")[2])).exit_code == ExitCode.FAILED
+    replay = next(line for line in result.stdout.splitlines() if "ovnswap replay " in line)
+    replayed = ovnswap(*shlex.split(replay.partition("ovnswap ")[2]))
+    assert (replayed.exit_code, "the trace is the same" in replayed.stderr) == (ExitCode.FAILED, True)
 
 
 def test_gate_selects_cluster_on_which_python_procedure_is_refused() -> None:

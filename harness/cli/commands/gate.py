@@ -514,6 +514,7 @@ def _write_reports(
 ) -> None:
     program_lines = [line for program in program_runs for line in program.lines]
     write_reports(
+        results,
         options,
         format_report=partial(_format_results, results, program_runs),
         format_summary=partial(format_job_summary, results, programs=program_lines),

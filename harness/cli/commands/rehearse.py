@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
@@ -78,6 +79,7 @@ from harness.util.signals import block_signals
 
 if TYPE_CHECKING:
     from harness.cli.inputs.runbooks import SelectedRunbook
+    from harness.gate.scripts import Script
 
 
 class _RehearseGroup(FileGroup):
@@ -362,9 +364,16 @@ def _rehearse(
         if plan is not None:
             rehearsal_output.check_nodes(plan, case)
         print_message(f"on: {description}; the lab is removed after this run")
-        _report_releases(spec.versions)
-        case = replace(case, planned_faults=planned_faults)
-        _run_once(context, case, source.backend, replay_arguments, options, skipped_command="; ".join(skipped_commands))
+        report_releases(spec.versions)
+        summary = run_once(
+            replace(case, planned_faults=planned_faults),
+            source.backend,
+            replay_arguments,
+            form=options.form,
+            path=options.path,
+            skipped_commands=skipped_commands,
+        )
+        exit_unless_passed(context, summary)
         return
     request = RehearsalRequest(
         case=case,
@@ -476,7 +485,6 @@ def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: 
     with block_signals():
         from harness.cli.inputs.scripts import choose_script
         from harness.cli.script_rehearsal import rehearse_script
-        from harness.gate.report.script_run import run_script_once
     print_message(f"on: {source.describe()}; the script has no access to anything else")
     lab = build_lab_from_source(context, source)
     script, case = choose_script(context, Path(file), lab.spec, settings, verb=verb or "", node=node)
@@ -503,16 +511,22 @@ def _run_as_is(context: click.Context, file: str, settings: Statement, *, verb: 
     )
     if not options.is_one_run:
         context.exit(rehearse_script(script, case, replay_arguments, options))
-    _report_releases(case.spec.versions)
-    text, code = run_script_once(script, case, replay_arguments, options.form)
-    write(text, options.path)
-    if code is ExitCode.FAILED:
-
-        def run_script(other: Case) -> single_run.RunSummary:
-            return script.run(other, never).summary(other)
-
-        _report_ovs_bug(explain_ovs_bug(run_script(case), run_script))
+    report_releases(case.spec.versions)
+    _, code = run_script(script, case, replay_arguments, form=options.form, path=options.path)
     context.exit(code)
+
+
+def run_script(
+    script: Script, case: Case, replay_arguments: ReplayArguments, *, form: str, path: Path | None
+) -> tuple[single_run.RunSummary, ExitCode]:
+    """Run ``case`` with ``script``, and print its event log."""
+    with block_signals():
+        from harness.gate.report.script_run import run_script_once
+    text, summary, code = run_script_once(script, case, replay_arguments, form)
+    write(text, path)
+    if code is ExitCode.FAILED:
+        _report_ovs_bug(explain_ovs_bug(summary, lambda other: script.run(other, never).summary(other)))
+    return summary, code
 
 
 def _validate_options(options: RehearseOptions, backend: str, subject: str) -> None:
@@ -562,7 +576,7 @@ def _validate_options(options: RehearseOptions, backend: str, subject: str) -> N
         )
 
 
-def _report_releases(versions: Versions) -> None:
+def report_releases(versions: Versions) -> None:
     """Print the releases of a single run to stderr, because its stdout is an event log."""
     for line in format_releases([versions]):
         print_message(line)
@@ -573,17 +587,16 @@ def _report_ovs_bug(description: str) -> None:
         print_message(f"note: a known OVS bug caused this failure: {description}")
 
 
-def _run_once(
-    context: click.Context,
+def run_once(
     case: Case,
     backend: str,
     replay_arguments: ReplayArguments,
-    options: RehearseOptions,
     *,
-    skipped_command: str,
-) -> None:
-    """Run ``case`` and print its event log. ``skipped_command`` is the runbook's line before which the run stops."""
-
+    form: str,
+    path: Path | None,
+    skipped_commands: Sequence[str] = (),
+) -> single_run.RunSummary:
+    """Run ``case`` and print its event log. ``skipped_commands`` are the runbook's lines before which it stops."""
     node_names = case.spec.node_names()
     for fault in case.planned_faults:
         if fault.node and fault.node not in (*node_names, *NODE_ROLES):
@@ -598,9 +611,9 @@ def _run_once(
             if case.export is None:
                 summary = replay_case(translate_to_backend(case, backend), backend, recorder)
             else:
-                from harness.cli.export_rehearsal import run_once
+                from harness.cli import export_rehearsal
 
-                summary = run_once(case)
+                summary = export_rehearsal.run_once(case)
     except WaitTimeout as timeout:
         raise OvnswapError(
             f"the lab failed to start: {timeout}", todo="increase --time-scale, then try again"
@@ -611,11 +624,11 @@ def _run_once(
             "different run"
         )
     summary = Controls().attribute_failure(summary)
-    if skipped_command:
-        summary = _mark_truncated(summary, skipped_command)
+    if skipped_commands:
+        summary = _mark_truncated(summary, "; ".join(skipped_commands))
     ovs_bug = explain_ovs_bug(summary) if backend == "sim" else ""
     event_log = list(event_log_lines(summary))
-    if recorder is not None and recorder.stays and options.path is None:
+    if recorder is not None and recorder.stays and path is None:
         # The other events were already printed during the run.
         event_log[:-1] = [format_event(event) for event in summary.story if event.kind in IMPACT_EVENTS]
     measurements = [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
@@ -630,9 +643,9 @@ def _run_once(
         **serialize_releases(case.spec.versions),
         **serialize_uncopied(case.spec),
     }
-    write(json_data.dump(fields) if options.form == "json" else "\n".join(event_log), options.path)
+    write(json_data.dump(fields) if form == "json" else "\n".join(event_log), path)
     _report_ovs_bug(ovs_bug)
-    _exit_unless_passed(context, case, summary)
+    return summary
 
 
 def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> single_run.RunSummary:
@@ -644,14 +657,15 @@ def _mark_truncated(summary: single_run.RunSummary, skipped_command: str) -> sin
     return summary
 
 
-def _exit_unless_passed(context: click.Context, case: Case, summary: single_run.RunSummary) -> None:
+def exit_unless_passed(context: click.Context, summary: single_run.RunSummary) -> None:
+    case = summary.case
     if summary.has_failed:
         context.exit(ExitCode.FAILED)
     if summary.is_inconclusive:
         print_message("next: remove that command to get a verdict on the rest, or test it on a disposable cluster")
         context.exit(ExitCode.INCONCLUSIVE)
     if summary.is_unacceptable_refusal:
-        subject = "a Python procedure" if summary.case.export is None else "an export"
+        subject = "a Python procedure" if case.export is None else "an export"
         print_message(f"the run failed: {subject} must complete if no fault is injected")
         context.exit(ExitCode.FAILED)
     if summary.verdict is Verdict.VOID:

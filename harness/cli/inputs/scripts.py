@@ -16,9 +16,6 @@ from harness.gate.scripts import SCRIPT_REQUEST, Script, build_script_case
 from harness.project.config import Statement
 from harness.project.stated_cluster import with_member_down
 from harness.rehearsal.case import Case
-from harness.runbooks import reader
-from harness.runbooks.execution.result import SANDBOX
-from harness.runbooks.formats.source_file import read_bytes
 from harness.runbooks.stated_nodes import apply_stated_size
 
 
@@ -29,12 +26,9 @@ def choose_script(
 
     If ``node`` is set, the built-in interpreter runs the file's procedure with that node as its target.
     """
-    arguments, data = settings.arguments, read_bytes(path)
+    arguments, uses_sandbox = settings.arguments, bool(context.params.get("use_sandbox"))
+    script = Script.from_selection(path, arguments, verb=verb, node=node, uses_sandbox=uses_sandbox)
     if not node:
-        execution_method = SANDBOX if context.params.get("use_sandbox") else ""
-        script = Script(
-            path, arguments, reader.extract_procedure(data, str(path), verb) if verb else b"", execution_method
-        )
         spec, is_size_stated = with_member_down(spec, settings.down), is_option_set(context, "members")
         return script, build_script_case(
             path,
@@ -46,7 +40,6 @@ def choose_script(
             is_size_stated=is_size_stated,
             new_nodes=settings.new_nodes,
         )
-    script = Script.from_procedure(path, data, verb)
     if not spec.nodes and script.home is not None:
         spec = _select_runbook_lab(context, spec, script, node)
     if node not in spec.node_names():

@@ -30,7 +30,6 @@ from harness.gate.report.text import (
     format_not_run,
     format_other_releases,
     format_real_replay,
-    format_replay_command,
     format_step_changes,
     format_switch_metrics,
     format_verdict,
@@ -48,6 +47,7 @@ from harness.gate.report.verdict import (
     list_run_warnings,
 )
 from harness.gate.result import FAILED, INCONCLUSIVE, PASSED, FailureMode, GateResult
+from harness.rehearsal.replay import format_replay
 from harness.report.rehearsal.text import condense_events, event_log_lines, explanation_lines, format_event
 from harness.report.switch_text import describe_skipped_handovers
 from harness.runbooks.lint import ERROR, WARNING, LintFinding
@@ -84,7 +84,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             lines += [f"fix: {revert}"] if (revert := suggest_revert(result, failure)) else []
             lines += [f"see the job summary for {count_noun(more, 'more failure mode')}"] if more else []
             lines += [
-                f"replay: {format_replay_command(result, failure.shortest_run.case)}",
+                f"replay: {format_replay(failure.shortest_run)}",
                 *filter(None, [failure.lab_nodes]),
             ]
             message = "\n".join(lines)[:MAX_MESSAGE_LENGTH]
@@ -101,9 +101,7 @@ def format_annotations(results: Sequence[GateResult]) -> Iterator[str]:
             file, line = result.edit or ("", result.subject.line)
             yield _annotation("error", result, line, title, "\n".join(result.regressions), file)
         for label, (worst, *_) in list_accepted_failures(result):
-            message = (
-                f"{describe_problem(result, worst)}\nreplay: {format_replay_command(result, worst.shortest_run.case)}"
-            )
+            message = f"{describe_problem(result, worst)}\nreplay: {format_replay(worst.shortest_run)}"
             if base := describe_base_failure(worst):
                 message += f"\nbase: {base}"
             yield _annotation(
@@ -238,7 +236,7 @@ def _format_details(result: GateResult) -> Iterator[str]:
                     *explain_failure(result, failure),
                     *event_log_lines(failure.shortest_run),
                     *format_real_replay(failure),
-                    f"replay: {format_replay_command(result, failure.shortest_run.case)}",
+                    f"replay: {format_replay(failure.shortest_run)}",
                 ]
             ),
             "",
@@ -327,7 +325,7 @@ def _format_failure(result: GateResult, failure: FailureMode) -> Iterator[str]:
         yield _format_item("Base", base)
     yield _format_item("Fix", fix or suggest_revert(result, failure) or _UNKNOWN_FIX)
     yield _format_item("Replay", failure.lab_nodes)
-    yield from _format_code([format_replay_command(result, run.case)], "sh")
+    yield from _format_code([format_replay(run)], "sh")
 
 
 def _format_item(label: str, text: str) -> str:

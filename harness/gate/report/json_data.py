@@ -15,6 +15,7 @@ from harness.gate.report.text import build_replay_arguments, format_replay_comma
 from harness.gate.report.verdict import list_run_warnings
 from harness.gate.result import BaseFailure, FailureMode, GateMetrics, GateResult
 from harness.procedures.plan import API_VERSION
+from harness.rehearsal.replay import compute_run_id
 from harness.report.rehearsal.json_data import summary_data
 from harness.report.rehearsal.lab import serialize_uncopied
 from harness.report.switch_text import serialize_restarts
@@ -61,6 +62,7 @@ def _subject_data(result: GateResult) -> dict[str, Any]:
             {
                 **_versions_data(run.versions),
                 "problem": run.problem or None,
+                "id": compute_run_id(run.summary) if run.problem else None,
                 "replay": format_replay_command(result, run.summary.case),
             }
             for run in result.other_releases
@@ -145,9 +147,11 @@ def _metrics_data(metrics: GateMetrics) -> dict[str, Any]:
 
 
 def _failure_data(result: GateResult, failure: FailureMode) -> dict[str, Any]:
+    has_id = not failure.exemption_reason or failure in result.unresumable_failures
     return {
         "verdict": failure.verdict.value,
         "what": failure.description,
+        "id": compute_run_id(failure.shortest_run) if has_id else None,
         "count": failure.count,
         "stages": list(failure.stages),
         "shapes": failure.variant_count,

@@ -17,6 +17,7 @@ from harness.gate.report.text import (
     verdict_line,
 )
 from harness.gate.result import FailureMode, GateResult
+from harness.rehearsal.replay import format_replay
 from harness.report.rehearsal.text import event_log_lines, explanation_lines
 from harness.util.phrases import count_noun
 
@@ -113,6 +114,7 @@ def _failure_text(result: GateResult, failure: FailureMode) -> str:
             f"on {failure.variant.description}:",
             *event_log_lines(failure.shortest_run),
             *format_real_replay(failure),
+            f"replay: {format_replay(failure.shortest_run)}",
         ]
     )
 

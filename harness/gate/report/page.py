@@ -16,7 +16,6 @@ from harness.gate.report.text import (
     format_location,
     format_metrics_line,
     format_other_releases,
-    format_replay_command,
     format_stall,
     format_switch_metrics,
     format_verdict,
@@ -28,6 +27,7 @@ from harness.gate.report.text import (
 from harness.gate.report.verdict import describe_outcome
 from harness.gate.result import PASSED, FailureMode, GateResult, StageResult
 from harness.rehearsal import single_run
+from harness.rehearsal.replay import format_replay
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.document import PASSED_SAMPLE
 from harness.report.wording import format_violation
@@ -40,11 +40,7 @@ _OUTCOMES = ("passed", "failed", "exempt", "without effect")
 
 def gate_page(results: Sequence[GateResult]) -> Page:
     """Build the HTML report. If a displayed failure has no timeline yet, rerun its shortest case to record one."""
-    lines = [
-        format_replay_command(result, failure.shortest_run.case)
-        for result in results
-        for failure in result.failures[:1]
-    ]
+    lines = [format_replay(failure.shortest_run) for result in results for failure in result.failures[:1]]
     several = len(results) > 1
     notes, runs = [], []
     for result in results:
@@ -150,7 +146,7 @@ def _failure_timelines(result: GateResult, failure: FailureMode) -> tuple[Displa
     simulated = DisplayedRecording(
         recording,
         failure.variant.description,
-        format_replay_command(result, case),
+        format_replay(failure.shortest_run),
         (failure.shortest_run.outcome, "wrong"),
     )
     if failure.recording is None:

@@ -18,12 +18,13 @@ from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.replay import add_impact_events
+from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.worker_pool import never
 from harness.report.json_data import dump
 from harness.report.rehearsal.json_data import summary_data
 from harness.report.rehearsal.lab import serialize_releases, serialize_uncopied
 from harness.report.rehearsal.stalls import format_run_stalls
-from harness.report.rehearsal.text import event_log_lines
+from harness.report.rehearsal.text import event_log_lines, explanation_lines
 from harness.report.switch_text import format_run_restarts
 from harness.runbooks.execution.result import ScriptRun
 from harness.runbooks.runbook import format_execution_method
@@ -33,22 +34,25 @@ from harness.util.quoting import clean
 _OUTPUT_LINES = 10
 
 
-def run_script_once(script: Script, case: Case, replay_arguments: ReplayArguments, form: str) -> tuple[str, ExitCode]:
-    """Run ``case`` once, and return the formatted event log and the exit code."""
+def run_script_once(
+    script: Script, case: Case, replay_arguments: ReplayArguments, form: str
+) -> tuple[str, RunSummary, ExitCode]:
+    """Run ``case`` once, and return the formatted event log, the summary and the exit code."""
     result = script.run(case, never)
     summary = add_impact_events(result.summary(case), result.judged.history, result.pod_stops)
     summary = replace(summary, skipped_command=result.describe_skipped_command(str(script.path)))
+    summary = replace(summary, explanation=explain_script_failure(result))
     code = ExitCode.INCONCLUSIVE if summary.is_inconclusive else ExitCode.OK
     if summary.reasons:
         code = ExitCode.FAILED
     skipped, advice = dict.fromkeys(result.skipped_commands), _advise_on_skipped_commands(result)
     if form == "json":
-        summary = replace(summary, explanation=explain_script_failure(result))
         data = {"apiVersion": API_VERSION, "kind": "RehearsalRun", **summary_data(summary, replay_arguments)}
         data["stubs"] = [stub.as_dict() for stub in script.stubs]
         data |= {"refused": [command.as_dict() for command in skipped], "next": advice or None}
-        return dump(data | serialize_uncopied(case.spec) | serialize_releases(case.spec.versions)), code
+        return dump(data | serialize_uncopied(case.spec) | serialize_releases(case.spec.versions)), summary, code
     report = [*event_log_lines(summary), *(f"BROKEN:  {clean(fault)}" for fault in result.failures[1:])]
+    report += explanation_lines(summary)
     if result.known_issue:
         report.append(f"known:   {result.known_issue}")
     report += [*format_run_restarts(summary.switch_restarts), format_run_stalls(summary)]
@@ -61,7 +65,7 @@ def run_script_once(script: Script, case: Case, replay_arguments: ReplayArgument
         report.append(f"next:    {advice}")
     report += [f"method:  {clean(format_execution_method(result.execution_method))}", "output:"]
     report += [f"    {clean(line)}" for line in result.output.splitlines()[-_OUTPUT_LINES:]]
-    return "\n".join(report), code
+    return "\n".join(report), summary, code
 
 
 def _format_skipped_commands(name: str, commands: Iterable[UnsupportedCommand]) -> list[str]:

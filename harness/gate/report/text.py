@@ -47,6 +47,7 @@ from harness.project.find import CONFIG_FILE
 from harness.rehearsal.campaign import ReplayArguments
 from harness.rehearsal.case import Case
 from harness.rehearsal.depth import Depth
+from harness.rehearsal.replay import format_replay
 from harness.rehearsal.verdict import Verdict
 from harness.report.rehearsal.brief import WIDTH, describe_cause, describe_command_steps, format_remarks
 from harness.report.rehearsal.text import event_log_lines, explanation_lines, replay_command
@@ -122,7 +123,7 @@ def format_accepted_failures(result: GateResult, limit: int = MAX_SHOWN_FAILURES
         yield f"WARNING: {count_failed_runs(failures)} {label}"
         for failure in failures[:limit]:
             yield f"  {locate_failure(result, failure)}: {describe_problem(result, failure)}"
-            yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
+            yield f"  replay: {format_replay(failure.shortest_run)}"
             if base := describe_base_failure(failure):
                 yield f"  base: {base}"
         if hidden := failures[limit:]:
@@ -215,7 +216,7 @@ def _describe_stuck_step(failure: FailureMode) -> str:
 
 def suggest_next_command(result: GateResult) -> str:
     if result.failures:
-        return f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
+        return f"next: {format_replay(result.failures[0].shortest_run)}"
     if result.verdict == PASSED:
         if any(run.problem for run in result.other_releases):
             return f"next: state your releases in {CONFIG_FILE}, or with --kube-ovn and --kubernetes; -v for details"
@@ -235,7 +236,7 @@ def _next_command_lines(result: GateResult) -> Iterator[str]:
     """Yield the command that shows the cause of a failed gate, if there is one."""
     has_lint_error = any(not isinstance(finding, ComparisonFinding) for finding in result.errors)
     if result.failures:
-        yield f"next: {format_replay_command(result, result.failures[0].shortest_run.case)}"
+        yield f"next: {format_replay(result.failures[0].shortest_run)}"
     elif has_lint_error and result.subject.file and result.subject.saved_plan is None:  # lint rejects saved plans.
         arguments = ["--", *result.subject.arguments] if result.subject.arguments else []
         stubs = [word for stub in result.subject.stubs for word in ("--stub", str(stub))]
@@ -307,7 +308,7 @@ def format_other_releases(result: GateResult) -> Iterator[str]:
     for run in result.other_releases:
         yield f"other release: {describe_versions(run.versions)}: {clean(run.problem) or 'passed'}"
         if run.problem:
-            yield f"  replay: {format_replay_command(result, run.summary.case)}"
+            yield f"  replay: {format_replay(run.summary)}"
 
 
 def _unsupported_lines(result: GateResult) -> Iterator[str]:
@@ -400,7 +401,7 @@ def format_exemptions(result: GateResult) -> Iterator[str]:
             f"{clean(failure.description)} ({clean(failure.exemption_reason)})"
         )
         if failure in result.unresumable_failures:
-            yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
+            yield f"  replay: {format_replay(failure.shortest_run)}"
     if hidden := sum(failure.count for failure in result.tolerated_failures[MAX_SHOWN_FAILURES:]):
         yield f"exempt: {count_noun(hidden, 'more run')} not shown. Use -o json to list all of them"
 
@@ -424,7 +425,7 @@ def _failure_lines(result: GateResult, failure: FailureMode, *, details: bool) -
         substitution = other and f", with {node} instead of {other}"
         yield f"  shortest failing run, on {failure.variant.description}{substitution}:"
         yield from (f"    {line}" for line in event_log_lines(failure.shortest_run))
-        yield f"  replay: {format_replay_command(result, failure.shortest_run.case)}"
+        yield f"  replay: {format_replay(failure.shortest_run)}"
         if failure.lab_nodes:
             yield f"  note: {failure.lab_nodes}"
     yield from islice(format_real_replay(failure), None if details else 1)

@@ -8,6 +8,7 @@ from typing import Any
 from harness.procedures.plan import API_VERSION
 from harness.rehearsal.campaign import Rehearsal, ReplayArguments
 from harness.rehearsal.receipt import determinism_data, worst_metrics_data
+from harness.rehearsal.replay import compute_run_id
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup
 from harness.rehearsal.verdict import Verdict
@@ -61,12 +62,19 @@ def rehearsal_data(rehearsal: Rehearsal) -> dict[str, Any]:
             }
             for name, counts in tally.by_fault.items()
         },
-        "failing": [_failure_data(failure, rehearsal.options) for failure in tally.failures],
+        "failing": [
+            {"id": _find_id(rehearsal, failure), **_failure_data(failure, rehearsal.options)}
+            for failure in tally.failures
+        ],
         "laidToTheFault": [
             {**_failure_data(attributed, rehearsal.options), "excuse": attributed.attribution_reason}
             for attributed in tally.attributed_failures
         ],
     }
+
+
+def _find_id(rehearsal: Rehearsal, failure: FailureGroup) -> str | None:
+    return compute_run_id(failure.shortest_run) if rehearsal.backend == "sim" else None
 
 
 def _failure_data(failure: FailureGroup, options: ReplayArguments) -> dict[str, Any]:

@@ -22,7 +22,7 @@ from harness.rehearsal.case import PlannedFault
 from harness.rehearsal.faults.catalogue import COMMAND_FAULTS, FAULTS, MISCONFIGURATIONS, SELECTABLE_FAULTS, NamedFault
 from harness.rehearsal.single_run import RETRY_DELAY, RunSummary
 from harness.rehearsal.statistics import WORST_FIRST, CellResults, WorstValue
-from harness.rehearsal.verdict import Verdict
+from harness.rehearsal.verdict import FAILING_VERDICTS, Verdict
 from harness.report.page import DisplayedRecording, Page, ReportRun, Table
 from harness.report.page.document import Grid, GridCell, GridRow, PageSection
 from harness.report.plan_impact import format_rollback, format_workload_impact
@@ -43,6 +43,7 @@ from harness.report.rehearsal.stalls import (
 from harness.report.rehearsal.text import (
     METRIC_NAMES,
     describe_coverage,
+    failure_replay_command,
     find_worst_failure,
     group_by_fault_type,
     name_verdicts,
@@ -130,7 +131,7 @@ def rehearsal_page(
         verdict=rehearsal.verdict,
         summary=decision.summary,
         decision=decision,
-        replay=() if worst is None else (replay_command(worst.shortest_run.case, rehearsal.options),),
+        replay=() if worst is None else (failure_replay_command(rehearsal, worst.shortest_run),),
         facts=(*_cluster_facts(rehearsal, view, origin), *_release_facts(rehearsal, origin)),
         tables=(other_failures,) if other_failures.rows else (),
         runs=tuple(runs),
@@ -190,7 +191,7 @@ def _failure_runs(rehearsal: Rehearsal, recordings: Sequence[Recording]) -> Iter
     for group, recording in zip(rehearsal.tally.failures, recordings, strict=False):
         fault_counts = ", ".join(f"{name} {count}" for name, count in group.fault_counts.most_common())
         times = "once" if group.count == 1 else f"{group.count} times"
-        replay = replay_command(group.shortest_run.case, rehearsal.options)
+        replay = failure_replay_command(rehearsal, group.shortest_run)
         yield ReportRun(
             f"{group.shortest_run.outcome}: {format_violation(group.shortest_run.reasons[0])}",
             (DisplayedRecording(recording, rehearsal.where, replay),),
@@ -317,7 +318,10 @@ def _build_cell(rehearsal: Rehearsal, results: CellResults) -> GridCell:
     if results.verdicts.total() > 1:
         details.append(_describe_runs(results))
     symbol = _mark_stall(worst.stall) if worst.verdict is Verdict.DONE else _OTHER_OUTCOMES[worst.verdict]
-    replay = replay_command(worst.case, rehearsal.options, rehearsal.backend)
+    if worst.verdict in FAILING_VERDICTS:
+        replay = failure_replay_command(rehearsal, worst, rehearsal.backend)
+    else:
+        replay = replay_command(worst.case, rehearsal.options, rehearsal.backend)
     return replace(symbol, result=result, details=tuple(details), replay=replay)
 
 

@@ -20,6 +20,7 @@ from harness.rehearsal.case import Case
 from harness.rehearsal.depth import Depth
 from harness.rehearsal.faults import catalogue
 from harness.rehearsal.receipt import FIRST_ROUND, INCOMPLETE
+from harness.rehearsal.replay import FinishedRun, format_replay
 from harness.rehearsal.single_run import RunSummary
 from harness.rehearsal.statistics import FailureGroup, RehearsalTally
 from harness.rehearsal.verdict import Verdict
@@ -162,6 +163,13 @@ def _list_run_options(case: Case, backend: str) -> Iterator[_Option]:
     yield from (("--at", str(planned)) for planned in case.planned_faults)
 
 
+def failure_replay_command(rehearsal: Rehearsal, run: FinishedRun, backend: str = "sim") -> str:
+    """Return the command that replays the failed ``run``. Without an ID, it is repeated on ``backend``."""
+    if rehearsal.backend == "sim":
+        return format_replay(run)
+    return replay_command(run.case, rehearsal.options, backend)
+
+
 def stall_replay_command(rehearsal: Rehearsal, case: Case) -> str:
     """Return the command that replays ``case`` on the backend that measured its stall."""
     backend = rehearsal.backend if case.planned_faults else "sim"  # The run without faults is always simulated.
@@ -216,7 +224,7 @@ def detail_lines(rehearsal: Rehearsal) -> list[str]:
     ]
     for failure in tally.failures[:MAX_TRACED_FAILURES]:
         lines += ["", *_failure_lines(failure, details=True)]
-        lines += [f"  replay: {replay_command(failure.shortest_run.case, rehearsal.options)}"]
+        lines += [f"  replay: {failure_replay_command(rehearsal, failure.shortest_run)}"]
         lines += [f"  ovsdb:  {replay_command(failure.shortest_run.case, rehearsal.options, 'ovsdb')}"]
     omitted = len(tally.failures) - MAX_TRACED_FAILURES
     lines += ["", f"{format_count(omitted, 'more failure')} not shown; use -o json to list all"] if omitted > 0 else []
@@ -260,7 +268,7 @@ def evidence_lines(rehearsal: Rehearsal) -> Iterator[str]:
 
 def suggest_next_command(rehearsal: Rehearsal) -> str:
     if (failure := find_worst_failure(rehearsal)) is not None:
-        return f"next: {replay_command(failure.shortest_run.case, rehearsal.options)}"
+        return f"next: {failure_replay_command(rehearsal, failure.shortest_run)}"
     if rehearsal.verdict == INCOMPLETE:
         return _suggest_complete_rehearsal(rehearsal)
     return "next: use -v for details, or --report DIR for an HTML report"
