@@ -104,7 +104,8 @@ def test_failure_report_includes_replay_command_for_ovsdb() -> None:
     result = ovnswap(*REMOVE, *unsafe, "--runs", "2", "--jobs", "1", "-v", *RELEASE_OPTIONS.split(), "--ovs", "3.1")
     lines = result.stdout.splitlines()
     at = next(index for index, line in enumerate(lines) if "  ovsdb:  " in line)
-    sim = next(line for line in reversed(lines[:at]) if "  replay: " in line).partition("replay: ")[2]
+    short = next(line for line in reversed(lines[:at]) if "  replay: " in line).partition("replay: ovnswap ")[2]
+    sim = json.loads(ovnswap(*short.split(), "-o", "json").stdout)["replay"]
     real = lines[at].partition("ovsdb:  ")[2]
     assert real.replace(" --backend ovsdb", "") == sim.replace(" --ovs 3.1", "") != real
 
